@@ -3,6 +3,7 @@ package fencedb // The deadline of a call, and other ends of a context.
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"io"
 	"time"
 )
@@ -27,7 +28,7 @@ func timed[T any](ctx context.Context, timeout time.Duration, lost <-chan struct
 		if err == nil || limited.Err() == nil && !broken {
 			return result, FromDriver(err)
 		} else if limited.Err() == nil {
-			return none, failure(ErrConnectionLost, "no connection to the database: %v", err)
+			return none, asConnectionLost(err)
 		}
 	case <-limited.Done():
 	case <-lost:
@@ -36,6 +37,13 @@ func timed[T any](ctx context.Context, timeout time.Duration, lost <-chan struct
 		return none, ctx.Err()
 	}
 	return none, errSilent
+}
+
+func asConnectionLost(err error) error {
+	if errors.Is(err, ErrConnectionLost) {
+		return err
+	}
+	return join(errNoConnection, err, "")
 }
 
 // bounded is timed, except on SQLite, whose busy timeout is the limit.
@@ -50,7 +58,7 @@ func bounded[T any](ctx context.Context, s *Session, timeout time.Duration, lost
 
 // beginFor begins a transaction that lasts until life ends, unless attempt ends before it has
 // begun. A silent connection would otherwise keep its place in the pool for all of life.
-func beginFor(life, attempt context.Context, db *sql.DB) (*sql.Tx, error) {
+func (s *Session) beginFor(life, attempt context.Context) (*sql.Tx, error) {
 	life, abandon := context.WithCancel(life)
 	begun := make(chan struct{})
 	defer close(begun)
@@ -59,7 +67,7 @@ func beginFor(life, attempt context.Context, db *sql.DB) (*sql.Tx, error) {
 			abandon()
 		}
 	}()
-	return begin(life, db, nil)
+	return s.begin(life, s.db, nil)
 }
 
 func isClosed(channel <-chan struct{}) bool {

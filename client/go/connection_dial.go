@@ -3,26 +3,68 @@ package fencedb // Finding the primary, and which Fence it has.
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
+	"net"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 )
+
+// route keeps a session's calls away from a database that does not answer. They all wait for one
+// attempt to reach it, where each would otherwise open a connection of its own.
+type route struct {
+	mu        sync.Mutex
+	down      bool // also before the first connection
+	pause     time.Duration
+	notBefore time.Time
+	attempt   *attempt
+	refused   *instant     // since when each attempt has been a refused login
+	restored  atomic.Int64 // counts the attempts that have succeeded
+}
 
 type attempt struct {
 	done chan struct{}
 	err  error
 }
 
-// reach returns nil at once unless there is an outage. Then it waits for the next attempt's result.
-func (s *Session) reach(ctx context.Context, lost <-chan struct{}) error {
-	s.outage.mu.Lock()
-	if s.outage.begun && s.outage.attempt == nil {
-		s.outage.attempt = &attempt{done: make(chan struct{})}
-		go s.try(s.outage.attempt, s.outage.notBefore)
+// suspect marks the route as down if err says that the pool may not lead to the primary, and
+// returns whether it does say so.
+func (s *Session) suspect(err error) bool {
+	if !isBroken(err) && !isReadOnly(err) {
+		return false
 	}
-	next := s.outage.attempt
-	s.outage.mu.Unlock()
+	s.route.mu.Lock()
+	defer s.route.mu.Unlock()
+	s.route.down = true
+	return true
+}
+
+func (s *Session) isUnreachable() bool {
+	s.route.mu.Lock()
+	defer s.route.mu.Unlock()
+	return s.route.down
+}
+
+// isLockedOut ends leaders, members and waits, because some programs get a new password only by a
+// restart.
+func (s *Session) isLockedOut() bool {
+	s.route.mu.Lock()
+	defer s.route.mu.Unlock()
+	return s.route.refused != nil && s.route.refused.elapsed() >= refusalLimit(s.lease)
+}
+
+// reach returns nil at once unless the route is down. Then it waits for the next attempt's result.
+func (s *Session) reach(ctx context.Context, lost <-chan struct{}) error {
+	r := &s.route
+	r.mu.Lock()
+	if r.down && r.attempt == nil {
+		r.attempt = &attempt{done: make(chan struct{})}
+		go s.try(r.attempt, r.notBefore)
+	}
+	next := r.attempt
+	r.mu.Unlock()
 	if next == nil {
 		return nil
 	}
@@ -38,20 +80,34 @@ func (s *Session) reach(ctx context.Context, lost <-chan struct{}) error {
 
 func (s *Session) try(a *attempt, notBefore time.Time) {
 	time.Sleep(time.Until(notBefore))
-	found, err := s.findPrimary()
+	found, err := server{}, errNoneFree
+	if !s.late.holdBack() || s.db.Stats().Idle > 0 {
+		found, err = s.findPrimary()
+	}
 	if err == nil && !isClosed(s.connected) {
 		err = s.inspect(found)
 	}
-	urgent := s.isUrgent()
-	s.outage.mu.Lock()
-	defer s.outage.mu.Unlock()
-	if s.outage.begun = err != nil; err == nil {
-		s.outage.pause = 0
-		s.outage.ended.Add(1)
-	} else if s.outage.pause = connectPause(s.outage.pause); urgent { // a lease cannot wait long
-		s.outage.pause = min(s.outage.pause, renewalPause(s.lease))
+	if err == nil {
+		s.late.settle()
+		s.outage.mu.Lock()
+		s.outage.host = found.host
+		s.outage.mu.Unlock()
 	}
-	s.outage.notBefore, s.outage.attempt, a.err = time.Now().Add(s.outage.pause), nil, err
+	r, urgent, ended := &s.route, s.isUrgent(), now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !errors.Is(err, errRefusedLogin) {
+		r.refused = nil
+	} else if r.refused == nil {
+		r.refused = &ended
+	}
+	if r.down = err != nil; err == nil {
+		r.pause = 0
+		r.restored.Add(1)
+	} else if r.pause = connectPause(r.pause); urgent { // a lease cannot wait long
+		r.pause = min(r.pause, renewalPause(s.lease))
+	}
+	r.notBefore, r.attempt, a.err = time.Now().Add(r.pause), nil, err
 	close(a.done)
 }
 
@@ -125,7 +181,7 @@ func (s *Session) toCheck(round, pending int) int {
 func (s *Session) checkConnection() checked {
 	var taken atomic.Bool
 	check := func(ctx context.Context) (server, error) {
-		conn, err := s.db.Conn(ctx)
+		conn, err := s.dial(ctx)
 		if isReadOnly(err) { // found by target_session_attrs
 			return server{}, errReadOnly
 		} else if err != nil {
@@ -149,20 +205,26 @@ func (s *Session) checkConnection() checked {
 // server is what a connection leads to.
 type server struct {
 	sqlite        bool
-	readCommitted bool // transactions are at READ COMMITTED by default
+	readCommitted bool   // transactions are at READ COMMITTED by default
+	host          string // its own address and port; empty on a Unix socket
 }
 
 // askServer uses PostgreSQL's form, because only PostgreSQL would log the other one's failure.
 func askServer(ctx context.Context, conn *sql.Conn) (found server, err error) {
-	var readOnly, isolation string
+	var readOnly, isolation, address, port string
 	err = conn.QueryRowContext(ctx, found.onPrimary("SELECT current_setting('transaction_read_only'),"+
-		" current_setting('default_transaction_isolation')")).Scan(&readOnly, &isolation)
+		" current_setting('default_transaction_isolation'),"+
+		" concat(host(inet_server_addr())), concat(inet_server_port())")).
+		Scan(&readOnly, &isolation, &address, &port)
 	if err != nil && strings.Contains(err.Error(), `near "SHARE": syntax error`) {
 		return server{sqlite: true, readCommitted: true}, nil
 	} else if readOnly == "on" {
 		err = errReadOnly
 	}
-	return server{readCommitted: isolation == "read committed"}, err
+	if found.readCommitted = isolation == "read committed"; address != "" {
+		found.host = net.JoinHostPort(address, port)
+	}
+	return found, err
 }
 
 // lookUp runs a query whether or not there is an outage.

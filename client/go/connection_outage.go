@@ -1,69 +1,123 @@
-package fencedb // When an outage begins, what is logged of it, and who outlasts it.
+package fencedb // What is logged of an outage, and who outlasts it.
 
 import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
-// outage keeps a session's calls away from a database that does not answer. They all wait for one
-// attempt to reach it, where each would otherwise open a connection of its own.
+const mostKinds = 32 // of error that one outage logs at once
+
+// outage lasts from a failure that no caller sees until nothing fails any more. A party is what
+// can fail and try again: a campaign, a member's polls, the renewals or a release.
 type outage struct {
-	mu        sync.Mutex
-	begun     bool // also before the first connection
-	pause     time.Duration
-	notBefore time.Time
-	attempt   *attempt
-	waitEnd   time.Time    // of the wait after a failover, if that was logged
-	logged    atomic.Bool  // since the last call that succeeded
-	ended     atomic.Int64 // counts the outages that are over
+	mu       sync.Mutex
+	host     string // the last that was connected
+	began    instant
+	kinds    map[string]bool // nil unless there is an outage
+	parties  map[any]bool    // that have failed, and have neither succeeded nor ended since
+	last     error
+	due      time.Duration // the outage's age at the next reminder
+	reminder *time.Timer
 }
 
-// suspect begins an outage if err says that the pool may not lead to the primary, and returns
-// whether it does say so.
-func (s *Session) suspect(err error) bool {
-	if !isBroken(err) && !isReadOnly(err) {
-		return false
+var (
+	digits = regexp.MustCompile(`[0-9]+`)
+	// A library may put a statement's parameters into its error, and so any owner's writer.
+	uuids = regexp.MustCompile(`(?i)[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
+)
+
+// failed notes that a party will try again after err.
+func (s *Session) failed(party any, err error) {
+	kind := anyCodeOf(err)
+	if kind == "" {
+		kind, _, _ = strings.Cut(escaped(err.Error()), escaped("\n"))
+		kind = digits.ReplaceAllString(kind, "")
 	}
-	s.outage.mu.Lock()
-	defer s.outage.mu.Unlock()
-	s.outage.begun = true
-	return true
-}
-
-// warn logs the first of a series of failures that no caller sees.
-func (s *Session) warn(what string, err error) {
-	if s.ctx.Err() == nil && !s.outage.logged.Swap(true) {
-		s.log("fencedb: %s %s, and tries again: %v", s.label, what, err)
-	}
-}
-
-// isNewWait is true once for each wait after a failover.
-func (o *outage) isNewWait(remainingMs int64) bool {
+	o := &s.outage
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	isNew := time.Now().After(o.waitEnd)
-	if isNew {
-		o.waitEnd = time.Now().Add(time.Duration(remainingMs)*time.Millisecond + time.Second)
+	if o.last = err; o.kinds == nil {
+		o.began, o.due = now(), nextReminder(0)
+		o.kinds, o.parties = map[string]bool{kind: true}, map[any]bool{}
+		s.logOutage("outage", "cannot use the database%s, and will try again")
+	} else if !o.kinds[kind] && len(o.kinds) < mostKinds {
+		o.kinds[kind] = true
+		s.logOutage("outage-continues", stillCannot)
 	}
-	return isNew
+	if o.parties[party] = true; o.reminder == nil {
+		o.reminder = time.AfterFunc(o.due-o.began.elapsed(), s.remind)
+	}
 }
 
-// goodStart is made when a leader has led, or a member has held its member key. ZF012 then is no
-// mistake in its setup, but transient, as when the policy quorum has no standby for a while.
-type goodStart struct{ made, logged bool }
+const stillCannot = "still cannot use the database%s after %.1f s"
 
-// outlasts returns whether a campaign or a poll is tried again after err. start may be nil.
-func (s *Session) outlasts(what string, err error, start *goodStart) bool {
-	if start != nil && start.made && codeOf(err) == "ZF012" {
-		if !start.logged { // warn would hide it behind an outage, or repeat it after each read
-			s.log("fencedb: %s %s, and tries again: %v", s.label, what, err)
-		}
-		start.logged = true
-		return true
-	} else if isTransient(err) {
-		s.warn(what, err)
-		return true
+func (s *Session) remind() {
+	o := &s.outage
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.reminder = nil; len(o.parties) == 0 || s.ctx.Err() != nil {
+		return
 	}
-	return false
+	if o.due <= o.began.elapsed() { // otherwise this is the timer of an earlier outage
+		s.logOutage("outage-continues", stillCannot)
+	}
+	for o.due <= o.began.elapsed() {
+		o.due = nextReminder(o.due)
+	}
+	o.reminder = time.AfterFunc(o.due-o.began.elapsed(), s.remind)
+}
+
+// succeeded ends the outage unless another party still fails.
+func (s *Session) succeeded(party any) {
+	o := &s.outage
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if delete(o.parties, party); o.kinds != nil && len(o.parties) == 0 {
+		if o.kinds, o.last = nil, nil; o.reminder != nil && o.reminder.Stop() {
+			o.reminder = nil
+		}
+		s.logOutage("outage-ended", "can use the database%s again, after %.1f s")
+	}
+}
+
+// withdraw is for a party that tries no more. That does not show that the database works, so the
+// outage ends only with the next success.
+func (s *Session) withdraw(party any) {
+	s.outage.mu.Lock()
+	defer s.outage.mu.Unlock()
+	delete(s.outage.parties, party)
+}
+
+// logOutage needs the lock. The format takes the host and, but for the first event, the seconds.
+func (s *Session) logOutage(name, format string) {
+	o := &s.outage
+	age, values := o.began.elapsed(), []any{""}
+	if o.host != "" {
+		values[0] = " at " + o.host
+	}
+	if name != "outage" {
+		values = append(values, age.Seconds())
+	}
+	text := fmt.Sprintf(format, values...)
+	e := warning(name).with("host", o.host, "duration_ms", age.Milliseconds())
+	if o.last != nil {
+		e = e.withCode(o.last)
+		text += ": " + uuids.ReplaceAllString(wordsOf(o.last), "(uuid)")
+	}
+	s.log(e, "fencedb: %s %s", s.label, text)
+}
+
+// outlasts returns whether a campaign or a member's poll is tried again after err. `started` says
+// that a campaign of this call was answered, so that the error is no mistake in its setup.
+func (s *Session) outlasts(err error, started bool) bool {
+	var resized *wrongSize
+	if errors.Is(err, errRefusedLogin) {
+		return !s.isLockedOut()
+	}
+	return isTransient(err) ||
+		started && err != errClosed && !isPoolClosed(err) && !errors.As(err, &resized)
 }

@@ -37,16 +37,15 @@ func (s *Session) reserve(ctx context.Context, timeout time.Duration) (*sql.Conn
 	defer cancel()
 	err := s.reach(ctx, nil)
 	if err == nil {
-		found, failed := s.borrow(ctx)
-		select {
-		case conn := <-found:
+		var conn *sql.Conn
+		if conn, err = s.dial(ctx); err == nil {
 			return conn, nil
-		case err = <-failed:
-		case <-ctx.Done():
-			err = ctx.Err()
 		}
 	}
-	err = failure(ErrConnectionLost, "the pool gave no connection within %v: %v", timeout, err)
+	if err == ctx.Err() {
+		err = errNoneFree
+	}
+	err = asConnectionLost(err)
 	s.suspect(err)
 	return nil, err
 }
@@ -112,9 +111,7 @@ func repeated[T any](ctx context.Context, s *Session, timeout time.Duration, los
 		if err = s.reach(ctx, lost); err != nil {
 			return result, err
 		}
-		if result, err = bounded(ctx, s, timeout, lost, call); err == nil {
-			s.outage.logged.Store(false)
-		}
+		result, err = bounded(ctx, s, timeout, lost, call)
 		if isClosed(lost) || !s.suspect(err) || left == 0 || time.Now().After(end) {
 			return result, err
 		}
@@ -122,11 +119,12 @@ func repeated[T any](ctx context.Context, s *Session, timeout time.Duration, los
 }
 
 // onOneConnection is repeated for statements that must see their connection break. On the pool,
-// database/sql would hide that, and send them again.
+// database/sql would hide that, and send them again. It is also for those whose deadline may be too
+// short to connect, because a late connection is then not wasted.
 func onOneConnection[T any](ctx context.Context, s *Session, timeout time.Duration,
 	statements func(context.Context, runner) (T, error)) (T, error) {
 	return repeated(ctx, s, timeout, nil, func(ctx context.Context) (none T, _ error) {
-		conn, err := s.db.Conn(ctx)
+		conn, err := s.dial(ctx)
 		if err != nil {
 			return none, err
 		}

@@ -3,6 +3,7 @@ package fencedb // Statements, and how one is sent.
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"strings"
 )
 
@@ -13,9 +14,6 @@ const (
 	renew   = "SELECT fence.fence_renew($1, $2, $3, $4, $5)"
 	release = "SELECT fence.fence_release($1, $2, $3, $4)"
 	resign  = "SELECT fence.fence_resign($1, $2, $3)"
-	// This fails after an ignored error, an eviction or a ROLLBACK statement, so that no driver can
-	// take the COMMIT that follows for a success.
-	isOpen = "SAVEPOINT fence_is_open"
 )
 
 // runner is a *sql.DB or a *sql.Conn.
@@ -27,6 +25,23 @@ type runner interface {
 // querier is a runner or a *sql.Tx.
 type querier interface {
 	QueryContext(context.Context, string, ...any) (*sql.Rows, error)
+}
+
+// hidden is a parameter with a writer in it, which pgx's tracers cannot print.
+type hidden struct{ text func() string }
+
+func hide(text string) hidden { return hidden{func() string { return text }} }
+
+func (h hidden) Value() (driver.Value, error) { return h.text(), nil }
+
+// revealed is for the parameters that the application gets.
+func revealed(values []any) []any {
+	for i, value := range values {
+		if secret, ok := value.(hidden); ok {
+			values[i] = secret.text()
+		}
+	}
+	return values
 }
 
 // dialect adapts a statement that is written for PostgreSQL.
@@ -52,7 +67,9 @@ func (s server) onPrimary(query string) string {
 func rows[T any](ctx context.Context, s *Session, on querier, fields func(*T) []any, query string,
 	values ...any) (all []T, _ error) {
 	found, err := on.QueryContext(ctx, s.dialect(query), values...)
-	if err != nil {
+	if err != nil && on == querier(s.db) {
+		return nil, s.notConnected(ctx, err)
+	} else if err != nil {
 		return nil, err
 	}
 	defer found.Close()
@@ -79,10 +96,12 @@ func value[T any](ctx context.Context, s *Session, on querier, query string,
 }
 
 // begin recognises a standby, which refuses lib/pq's BEGIN READ WRITE.
-func begin(ctx context.Context, on runner, options *sql.TxOptions) (*sql.Tx, error) {
+func (s *Session) begin(ctx context.Context, on runner, options *sql.TxOptions) (*sql.Tx, error) {
 	tx, err := on.BeginTx(ctx, options)
-	if stateIn(err) == "0A000" {
+	if stateIn(err) == "0A000" && !isLogin(err) {
 		err = errReadOnly
+	} else if on == runner(s.db) {
+		err = s.notConnected(ctx, err)
 	}
 	return tx, err
 }
@@ -94,7 +113,7 @@ func committed[T any](ctx context.Context, s *Session, on runner,
 	if s.readCommitted {
 		return statements(on)
 	}
-	tx, err := begin(ctx, on, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+	tx, err := s.begin(ctx, on, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
 	if err != nil {
 		return result, err
 	}

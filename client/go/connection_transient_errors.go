@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"reflect"
 	"regexp"
 	"strings"
 )
@@ -57,13 +58,73 @@ var (
 	// pgx has only these words for a host that target_session_attrs rules out.
 	notPrimary = regexp.MustCompile(`^(read only connection|server is in standby mode)$`)
 	lockedFile = regexp.MustCompile(`database (table |schema )?is locked`)
+	noTLS      = regexp.MustCompile(`server refused TLS|SSL is not enabled on the server`)
 )
 
 // endsConnection tells whether a server says with this very error that it is unavailable.
 func endsConnection(cause error) bool {
 	state := sqlState(cause)
-	return brokenState.MatchString(state) &&
+	return state == "XX000" && isFatal(cause) || brokenState.MatchString(state) &&
 		!(state == "08P01" && final08P01.MatchString(cause.Error()))
+}
+
+// isFatal tells whether this very error is a server's FATAL or PANIC.
+func isFatal(cause error) bool {
+	severity := field(cause, "SeverityUnlocalized")
+	if severity == "" {
+		severity = field(cause, "Severity")
+	}
+	return sqlState(cause) != "" && (severity == "FATAL" || severity == "PANIC")
+}
+
+// isLogin tells whether err is a driver's failure to connect. lib/pq passes a FATAL on only then,
+// and otherwise makes it an ErrBadConn.
+func isLogin(err error) bool {
+	for _, cause := range causes(err) {
+		if _, ofPq := cause.(interface{ Fatal() bool }); ofPq && field(cause, "Severity") == "FATAL" ||
+			strings.HasPrefix(cause.Error(), "failed to connect to `") { // pgx 4 has no type for this
+			return true
+		}
+	}
+	return false
+}
+
+// wasEnded tells whether the server has ended an open connection, with whatever code.
+func wasEnded(err error) bool {
+	for _, cause := range causes(err) {
+		if isFatal(cause) {
+			return !isLogin(err)
+		}
+	}
+	return false
+}
+
+// isAnswer tells whether err is the database's answer to a statement.
+func isAnswer(err error) bool {
+	for _, cause := range causes(err) {
+		if strings.HasSuffix(reflect.TypeOf(cause).String(), "sqlite3.Error") {
+			return !strings.HasPrefix(cause.Error(), "unable to open database file")
+		}
+	}
+	return stateIn(err) != "" && !isLogin(err)
+}
+
+// notConnected converts the error of a call that may have had to connect. Once the session has
+// connected, no failure to connect is a mistake in its setup.
+func (s *Session) notConnected(ctx context.Context, err error) error {
+	switch {
+	case err == nil || ctx.Err() != nil || !isClosed(s.connected),
+		isAnswer(err) || isReadOnly(err) || isPoolClosed(err):
+		return err
+	case !isTransient(err) && (isRejected(err) || noTLS.MatchString(err.Error())):
+		return join(errRefusedLogin, err, "")
+	}
+	return join(errNoConnection, err, "")
+}
+
+// isPoolClosed tells whether the application has closed its *sql.DB or pgxpool.
+func isPoolClosed(err error) bool {
+	return err.Error() == "sql: database is closed" || err.Error() == "closed pool"
 }
 
 // isRejected tells whether a server or a certificate has failed in a way that waiting does not
@@ -87,7 +148,7 @@ func isRejected(err error) bool {
 
 // isBroken tells whether err says that the connection ended, or that none could be made for now.
 func isBroken(err error) bool {
-	if is(err, ErrConnectionLost, driver.ErrBadConn, sql.ErrConnDone) {
+	if is(err, ErrConnectionLost, driver.ErrBadConn, sql.ErrConnDone) || wasEnded(err) {
 		return true
 	}
 	for _, cause := range causes(err) {
@@ -119,6 +180,11 @@ func isCancelled(err error) bool {
 }
 
 func isLocked(err error) bool { return err != nil && lockedFile.MatchString(err.Error()) }
+
+func isDiskFull(err error) bool {
+	return stateIn(err) == "53100" && !isBroken(err) ||
+		err != nil && strings.Contains(err.Error(), "database or disk is full")
+}
 
 // isTransient tells whether the same call may succeed in a moment; see docs/reference/errors.md.
 func isTransient(err error) bool {

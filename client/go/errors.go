@@ -30,6 +30,7 @@ type Error struct {
 	Detail  map[string]any // The JSON detail of that code
 	kind    error
 	message string
+	hint    string // the server's remedy
 }
 
 // Error returns the message, on one line.
@@ -46,8 +47,11 @@ var (
 	errSilent   = failure(ErrConnectionLost, "the database did not answer in time")
 	errNoneFree = failure(ErrConnectionLost, "the database did not answer in time, or the pool has"+
 		" no free connection; a session reserves one, so pool_max_conns or SetMaxOpenConns must"+
-		" allow at least two, and more than your transactions use")
-	errReadOnly = failure(ErrSetup, "the connection is read-only; connect to the primary")
+		" allow at least two, and more than your transactions use; if one of several hosts is"+
+		" silent, set connect_timeout=2, or with pgx 4 a DialFunc that has a timeout")
+	errNoConnection = failure(ErrConnectionLost, "no connection to the database")
+	errRefusedLogin = failure(ErrConnectionLost, "no connection to the database") // see outlasts
+	errReadOnly     = failure(ErrSetup, "the connection is read-only; connect to the primary")
 )
 
 // joined is an error of this package that errors.Is and errors.As also take for its cause.
@@ -61,10 +65,25 @@ func (e *joined) Unwrap() error        { return e.cause }
 func (e *joined) Is(target error) bool { return errors.Is(e.own, target) }
 func (e *joined) As(target any) bool   { return errors.As(e.own, target) }
 
-// join hides the writer, because some libraries print a statement's parameters in their errors.
 func join(own, cause error, writer string) error {
-	text := strings.ReplaceAll(cause.Error(), writer, "(writer)")
-	return &joined{own, cause, own.Error() + ": " + escaped(text)}
+	return &joined{own, cause, own.Error() + ": " + escaped(without(writer, cause))}
+}
+
+// without hides a writer, because some libraries print a statement's parameters in their errors.
+func without(writer string, cause any) string {
+	if writer == "" {
+		return fmt.Sprint(cause)
+	}
+	return strings.ReplaceAll(fmt.Sprint(cause), writer, "(writer)")
+}
+
+// wordsOf is for an error that is only logged, so that nobody can look up its remedy.
+func wordsOf(err error) string {
+	words := strings.TrimPrefix(err.Error(), "fencedb: ")
+	if refusal := (*Error)(nil); errors.As(err, &refusal) && refusal.hint != "" {
+		words += "; " + refusal.hint
+	}
+	return words
 }
 
 var kinds = map[string]error{
@@ -82,6 +101,27 @@ func codeOf(err error) string {
 	return ""
 }
 
+// anyCodeOf returns Fence's code in err, or else the database's, or "".
+func anyCodeOf(err error) string {
+	if code := codeOf(err); code != "" {
+		return code
+	} else if stateIn(err) == "" && isDiskFull(err) {
+		return "SQLITE_FULL"
+	}
+	return stateIn(err)
+}
+
+// field returns a text of a driver's error, or "". pgx and lib/pq have no methods for these.
+func field(cause error, name string) string {
+	if all := reflect.Indirect(reflect.ValueOf(cause)); all.Kind() == reflect.Struct {
+		if one, found := all.Type().FieldByName(name); found && len(one.Index) == 1 &&
+			one.Type.Kind() == reflect.String {
+			return all.Field(one.Index[0]).String()
+		}
+	}
+	return ""
+}
+
 // FromDriver converts a driver's error that has one of Fence's codes into an *Error, and returns
 // any other error as it is. Owner.Explain also recognises an eviction.
 func FromDriver(err error) error {
@@ -89,6 +129,8 @@ func FromDriver(err error) error {
 		code, message, detail := sqlState(cause), cause.Error(), ""
 		if _, converted := cause.(*Error); converted {
 			break
+		} else if own, ok := cause.(*joined); ok && errors.Is(own.own, ErrConnectionLost) {
+			break // whatever code has ended the connection
 		} else if _, several := cause.(joinedErrors); several { // its message has all of theirs
 			continue
 		} else if code == "" && len(message) > 5 && strings.HasPrefix(message, "ZF0") { // SQLite
@@ -98,11 +140,10 @@ func FromDriver(err error) error {
 			}
 		} else if !strings.HasPrefix(code, "ZF") {
 			continue
-		} else if v := reflect.Indirect(reflect.ValueOf(cause)); v.Kind() == reflect.Struct {
-			// pgx and lib/pq both have this field, and no method for it.
-			detail = v.FieldByName("Detail").String()
+		} else {
+			detail = field(cause, "Detail")
 		}
-		refusal := &Error{Code: code, kind: kinds[code], message: message}
+		refusal := &Error{Code: code, kind: kinds[code], message: message, hint: field(cause, "Hint")}
 		_ = json.Unmarshal([]byte(detail), &refusal.Detail) // some refusals have none
 		return refusal
 	}

@@ -6,6 +6,7 @@ import (
 	"math/rand"
 	"sort"
 	"strconv"
+	"sync/atomic"
 	"time"
 )
 
@@ -28,10 +29,10 @@ type balancer struct {
 	quota    int  // at the last poll
 	ranked   bool // that poll showed this member; otherwise the quota is 0, and stops no shard
 
-	start     goodStart
+	started   atomic.Bool    // see request
 	memberKey string         // the last one that it has held
 	latest    map[int]*Shard // its last ownership of each number
-	outages   int64          // that were over at the last poll
+	restored  int64          // how often the route had been at the last poll
 	server    string         // that answered the last poll
 }
 
@@ -51,7 +52,7 @@ func (b *balancer) untilNext(poll roster) time.Duration {
 	return interval - poll.at.elapsed()
 }
 
-// run returns nil when the member is to leave, or an error that is not transient.
+// run returns nil when the member is to leave, or an error that it does not outlast.
 func (b *balancer) run(poll roster, err error) error {
 	for {
 		if err == nil {
@@ -62,10 +63,11 @@ func (b *balancer) run(poll roster, err error) error {
 		if b.ctx.Err() != nil {
 			return nil
 		} else if err == nil {
-			b.start.logged = false
-		} else if !b.session.outlasts("could not balance the fleet "+quoted(b.namespace), err,
-			&b.start) {
+			b.session.succeeded(b.Fleet)
+		} else if !b.session.outlasts(err, b.started.Load()) {
 			return err
+		} else {
+			b.session.failed(b.Fleet, err)
 		}
 		if !sleep(b.ctx, b.untilNext(poll)) {
 			return nil
@@ -80,11 +82,11 @@ func (b *balancer) run(poll roster, err error) error {
 // noticeReconnect renews at once after what may have been a failover, so that idle shards hear of
 // it. A driver or a pooler can reconnect without an error, and then only the poll's answer tells.
 func (b *balancer) noticeReconnect(poll roster) {
-	outages := b.session.outage.ended.Load()
-	if b.start.made && (outages != b.outages || poll.server != b.server) {
+	restored := b.session.route.restored.Load()
+	if b.memberKey != "" && (restored != b.restored || poll.server != b.server) {
 		b.session.hurry()
 	}
-	b.outages, b.server = outages, poll.server
+	b.restored, b.server = restored, poll.server
 }
 
 func (b *balancer) follow(poll roster) error {
@@ -141,8 +143,8 @@ func (b *balancer) returning() (count int) {
 
 // try returns neither an owner nor an error if the key is taken.
 func (b *balancer) try(key string, shard *Shard) (*Owner, error) {
-	owner, err := b.session.campaign(b.ctx,
-		request{name: name{b.session, b.namespace, key}, shard: shard, resumes: true, idle: true})
+	owner, err := b.session.campaign(b.ctx, request{name: name{b.session, b.namespace, key},
+		shard: shard, resumes: true, idle: true, started: &b.started})
 	if errors.Is(err, ErrContended) && !isLocked(err) {
 		return nil, nil
 	}

@@ -40,8 +40,8 @@ func (f *Fleet) awaitTurn(turn context.Context, o *Owner) {
 	f.waiting.Add(1)
 	slow := time.AfterFunc(5*time.Second, func() {
 		if !f.toldOfWait.Swap(true) {
-			f.session.log("fencedb: %v is waiting for a connection, because the fleet's"+
-				" transactions share %d%s", o, cap(f.turns), f.uses())
+			f.session.log(o.about(warning("waiting-for-connection")), "fencedb: %v is waiting for a"+
+				" connection, because the fleet's transactions share %d%s", o, cap(f.turns), f.uses())
 		}
 	})
 	select {

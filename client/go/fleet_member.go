@@ -32,11 +32,14 @@ func (s *Session) refuseCitus(ctx context.Context) error {
 
 // run takes the result of readFirst.
 func (f *Fleet) run(first roster, err error) {
-	for isTransient(err) && sleep(f.ctx, f.interval/2) {
-		first, err = f.readFirst(f.ctx)
+	for f.ctx.Err() == nil && err != nil && f.session.outlasts(err, false) {
+		if f.session.failed(f, err); sleep(f.ctx, f.interval/2) {
+			first, err = f.readFirst(f.ctx)
+		}
 	}
 	b := newBalancer(f) // the warmup begins
 	f.err = b.run(first, err)
+	f.session.withdraw(f)
 	f.leave()
 	if b.member != nil { // first, or the others would leave its shards to it
 		f.releaseKey(b.member)
@@ -71,7 +74,7 @@ func (b *balancer) enter(poll roster) (err error) {
 		key := fmt.Sprintf("member/%d/%d", b.shards, b.random.Intn(2*len(poll.members)+16))
 		if !used[key] {
 			if b.member, err = b.try(key, nil); b.member != nil {
-				b.memberKey, b.start.made = key, true
+				b.memberKey = key
 			}
 			return err
 		}
@@ -83,7 +86,5 @@ func (b *balancer) enter(poll roster) (err error) {
 func (f *Fleet) releaseKey(key *Owner) {
 	_, err := bounded(context.Background(), f.session, 5*time.Second, nil,
 		func(context.Context) (any, error) { return nil, key.release(false) })
-	if f.silent.Store(err != nil); err != nil {
-		f.session.warn("could not release "+key.String(), err)
-	}
+	f.silent.Store(err != nil)
 }

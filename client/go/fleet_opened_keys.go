@@ -93,7 +93,7 @@ func (sh *Shard) acquire(ctx context.Context, key name) (found standing, err err
 		options.Isolation = sql.LevelReadCommitted
 	}
 	s.letRenewalFirst()
-	tx, err := begin(ctx, s.db, options)
+	tx, err := s.begin(ctx, s.db, options)
 	if err != nil {
 		return found, err
 	}

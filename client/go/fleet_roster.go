@@ -61,6 +61,11 @@ func (p space) check(ctx context.Context) error {
 	return err
 }
 
+// wrongSize is the one error of a poll that ends a member which has started.
+type wrongSize struct{ error }
+
+func (e *wrongSize) Unwrap() error { return e.error }
+
 var memberKey = regexp.MustCompile(`^member/([1-9][0-9]*)/[0-9]+$`)
 
 // read counts the leased keys that meet a condition, whose parameters begin with $2. The error is
@@ -93,8 +98,8 @@ func (p space) read(ctx context.Context, condition string, values ...any) (roste
 		case parts != nil && parts[1] == size:
 			found.members = append(found.members, one.member)
 		case parts != nil && len(found.members) == 0:
-			return found, failure(ErrSetup, "the fleet %s has %s shards, not %s; to change the"+
-				" number, stop every member", quoted(p.namespace), parts[1], size)
+			return found, &wrongSize{failure(ErrSetup, "the fleet %s has %s shards, not %s; to change"+
+				" the number, stop every member", quoted(p.namespace), parts[1], size)}
 		}
 	}
 	return found, withGrantAdvice(err, p.namespace)

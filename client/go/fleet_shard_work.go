@@ -3,17 +3,8 @@ package fencedb // A shard's work, and the pause after it has failed.
 import (
 	"context"
 	"errors"
-	"fmt"
 	"runtime/debug"
-	"strings"
-	"time"
 )
-
-// workPause keeps a shard whose work fails again and again from being taken at every poll.
-type workPause struct {
-	intervals time.Duration // of the pause, which doubles with each failure in a row
-	until     time.Time
-}
 
 // enter begins the work or an admission. Only a shard with neither cannot stall.
 func (sh *Shard) enter() {
@@ -30,6 +21,7 @@ func (sh *Shard) exit() {
 }
 
 func (sh *Shard) start() {
+	sh.logTerm("acquired")
 	f := sh.fleet
 	sh.stopping, sh.stop = sh.workContext(context.WithValue(f.ctx, sh, true))
 	f.running.Add(1)
@@ -53,7 +45,7 @@ func (sh *Shard) work() {
 		// Otherwise one bad shard would end each member in turn.
 		if cause := recover(); cause != nil {
 			failed = cause
-			defer s.logf("%s", debug.Stack())
+			defer s.logLines(sh.about(warning("panicked")), string(debug.Stack()))
 		}
 		sh.ended(failed)
 	}()
@@ -75,19 +67,13 @@ func (sh *Shard) ended(cause any) {
 	sh.working.Store(false)
 	f.mu.Lock()
 	delete(f.works, sh)
-	if cause == nil || sh.began.elapsed() >= 32*f.interval {
-		delete(f.failing, sh.number)
-	}
-	if cause != nil && !isTransient(err) && !errors.Is(err, ErrUnknownOutcome) {
-		intervals := min(max(2*f.failing[sh.number].intervals, 2), 32)
-		f.failing[sh.number] = workPause{intervals, time.Now().Add(intervals * f.interval)}
-	}
+	failed := cause != nil
+	f.failing[sh.number] = f.failing[sh.number].after(sh.Owner, failed, failed && !needsNoPause(err))
 	f.mu.Unlock()
 	if cause == nil {
 		return
 	}
 	sh.failed.Store(true)
 	sh.stop(nil)
-	sh.name.session.log("fencedb: the work of %v failed: %s", sh,
-		strings.ReplaceAll(fmt.Sprint(cause), sh.writer(), "(writer)"))
+	sh.logFailure(cause)
 }

@@ -62,8 +62,9 @@ func WithWarmup(warmup time.Duration) JoinOption { return func(f *Fleet) { f.war
 // trying. To start during an outage, the session also needs WithLazyConnect.
 //
 // The error is ErrSetup if the fleet has another number of shards, the database has Fence 0.2, or
-// Citus distributes the database. It is the driver's error for a refused login. If one of these
-// occurs after Join has returned, Fleet.Wait returns it. The error can also be that of ctx.
+// Citus distributes the database. It is the driver's error if the session's first login is refused.
+// If one of these occurs after Join has returned, Fleet.Wait returns it. The error can also be that
+// of ctx.
 func (s *Session) Join(ctx context.Context, namespace string, shards int, work ShardWork,
 	options ...JoinOption) (*Fleet, error) {
 	f := &Fleet{space: space{s, namespace, shards}, work: work, interval: fleetInterval(s.lease),
@@ -77,10 +78,10 @@ func (s *Session) Join(ctx context.Context, namespace string, shards int, work S
 		return nil, failure(nil, "WithDrain and WithWarmup cannot be negative")
 	}
 	first, err := f.readFirst(ctx)
-	if isTransient(err) {
-		s.warn("could not join the fleet "+quoted(namespace), err)
-	} else if err != nil {
+	if err != nil && !s.outlasts(err, false) {
 		return nil, err
+	} else if err != nil {
+		s.failed(f, err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,8 +95,9 @@ func (s *Session) Join(ctx context.Context, namespace string, shards int, work S
 }
 
 // Wait returns when the member has left. It returns nil after Leave, the end of Join's context or
-// Session.Close. Otherwise it returns the error that made the member leave, such as ErrSetup. A
-// transient error, such as a broken connection, never makes a member leave.
+// Session.Close. Otherwise it returns the error that made the member leave, such as ErrSetup. Once
+// one of its campaigns was answered, only another number of shards makes it leave, or logins that
+// are refused for ten leases.
 //
 // The error is ErrRefused if a shard has stalled while its earlier work still runs. Exit then, so
 // that a supervisor restarts the process.

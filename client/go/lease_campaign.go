@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 )
@@ -41,10 +42,12 @@ type request struct {
 	name
 	wait, maxHold time.Duration
 	writer        string
-	awaitsServer  bool       // it waits for the first connection too
-	resumes       bool       // see Owner
-	idle          bool       // it has no work yet that could stall
-	start         *goodStart // nil except in Lead
+	awaitsServer  bool         // it waits for the first connection too
+	resumes       bool         // see Owner
+	idle          bool         // it has no work yet that could stall
+	leads         bool         // it is a campaign of Lead
+	retry         bool         // see WithRetry
+	started       *atomic.Bool // a campaign of this call of Lead, Join or Acquire was answered
 	interval      time.Duration
 	overtaken     func(stored int64)
 	job           *job // nil except in Once
@@ -56,7 +59,7 @@ var errClosed = failure(nil, "the session is closed")
 
 func (s *Session) request(ctx context.Context, namespace, key string,
 	options []Option) (request, error) {
-	r := request{name: name{s, namespace, key}, wait: math.MaxInt64}
+	r := request{name: name{s, namespace, key}, wait: math.MaxInt64, started: new(atomic.Bool)}
 	for _, option := range options {
 		option(&r)
 	}
@@ -79,7 +82,8 @@ func (s *Session) request(ctx context.Context, namespace, key string,
 
 // Acquire waits in line for a key and returns its owner, which the caller must release. A namespace
 // has 1 to 255 bytes, and a key 1 to 1,024. ctx limits only the wait. While Acquire waits it holds
-// no connection, and it goes on waiting through an outage of the database.
+// no connection. Once one poll was answered, it outlasts every error of the database, except logins
+// that are refused for ten leases. If its limit ends the wait then, it returns the last error.
 //
 // The error is ErrContended, ErrSetup, ErrConnectionLost, or that of ctx. It is also an error if
 // ctx comes from the key's current owner, because that work would wait for itself.
@@ -122,34 +126,41 @@ func (st standing) skipped() bool { return st.State == "done" || st.State == "ov
 func (s *Session) campaign(ctx context.Context, r request) (*Owner, error) {
 	var owner *Owner
 	var err error
+	var failed atomic.Pointer[error] // the last poll's
 	waiting, end := context.WithCancel(context.Background())
 	go func() {
 		defer end()
-		owner, err = s.waitInLine(ctx, r)
+		owner, err = s.waitInLine(ctx, r, &failed)
 	}()
-	if !await(waiting, ctx.Done()) || !sleep(waiting, time.Second) {
+	if await(waiting, ctx.Done()) && sleep(waiting, time.Second) {
+		go func() {
+			if <-waiting.Done(); owner != nil {
+				_ = owner.Release()
+			}
+		}()
+	} else if err == nil || err != ctx.Err() {
 		return owner, err
 	}
-	go func() {
-		if <-waiting.Done(); owner != nil {
-			_ = owner.Release()
-		}
-	}()
+	if last := failed.Load(); last != nil && ctx.Err() == context.DeadlineExceeded {
+		return nil, join(ctx.Err(), *last, "")
+	}
 	return nil, ctx.Err()
 }
 
-func (s *Session) waitInLine(outer context.Context, r request) (owner *Owner, err error) {
+func (s *Session) waitInLine(outer context.Context, r request,
+	failed *atomic.Pointer[error]) (owner *Owner, err error) {
 	ctx, cancel := until(outer, s.ctx.Done())
 	defer cancel()
+	defer s.withdraw(failed)
 	writer, polled := newWriter(), false
 	var last standing
 	defer func() {
 		if owner != nil || !polled || last.skipped() {
 			return
 		} else if last.Owned {
-			s.undo(release, r.namespace, r.key, last.Epoch, last.Writer)
+			s.undo(release, r.namespace, r.key, last.Epoch, hide(last.Writer))
 		} else if s.campaigns.Load() { // also ends a win whose reply was not read
-			s.undo(resign, r.namespace, r.key, writer)
+			s.undo(resign, r.namespace, r.key, hide(writer))
 		}
 	}()
 	began, moved, told, retry := now(), time.Now(), false, time.Duration(0)
@@ -160,9 +171,14 @@ func (s *Session) waitInLine(outer context.Context, r request) (owner *Owner, er
 			polled = true
 			last, err = s.poll(ctx, r, writer, began.elapsed())
 		}
-		if err == nil && last.Failover && r.resumes && s.outage.isNewWait(last.RemainingMs) {
+		if err == nil {
+			r.started.Store(true)
+			failed.Store(nil)
+			s.succeeded(failed)
+		}
+		if err == nil && last.Failover && r.resumes && s.failoverWait.isNew(last.RemainingMs) {
 			told = true
-			s.log("fencedb: waiting for %v, which %s", r.name, last.obstacle())
+			r.logWait(last)
 		}
 		over := began.elapsed() >= r.wait
 		switch {
@@ -173,9 +189,14 @@ func (s *Session) waitInLine(outer context.Context, r request) (owner *Owner, er
 		case over && isLocked(err):
 			return nil, join(r.contended("", "is in a file that is locked"), err, writer)
 		case err != nil:
-			if over || !r.awaitsServer && !isClosed(s.connected) ||
-				!s.outlasts("could not campaign for "+r.name.String(), err, r.start) {
+			if over || !r.awaitsServer && !isClosed(s.connected) || !s.outlasts(err, r.started.Load()) {
 				return nil, err
+			} else if cause := err; codeOf(err) != "ZF016" {
+				failed.Store(&cause)
+				s.failed(failed, err)
+			} else if !told { // only this key is locked
+				told = true
+				r.logWait(standing{})
 			}
 			retry = connectPause(retry)
 			sleep(ctx, min(retry-sent.elapsed(), r.wait-began.elapsed()))
@@ -192,12 +213,18 @@ func (s *Session) waitInLine(outer context.Context, r request) (owner *Owner, er
 			moved = time.Now()
 		case !told && began.elapsed() > 5*time.Second:
 			told = true
-			s.log("fencedb: waiting for %v, which %s", r.name, last.obstacle())
+			r.logWait(last)
 		}
 		pause := max(time.Since(moved)/10, time.Duration(last.Position+1)*2*time.Millisecond)
 		sleep(ctx, min(min(pause, 500*time.Millisecond), r.wait-began.elapsed()))
 		retry = 0
 	}
+}
+
+// logWait warns, unless a standby waits for its leader.
+func (r request) logWait(last standing) {
+	r.session.log(r.about(event{name: "waiting", warns: !r.leads || last.Failover}),
+		"fencedb: waiting for %v, which %s", r.name, last.obstacle())
 }
 
 func (n name) contended(label, reason string) error {
@@ -217,9 +244,10 @@ func (s *Session) poll(ctx context.Context, r request, writer string,
 }
 
 func withGrantAdvice(err error, namespace string) error {
-	if stateIn(err) == "42501" {
-		return failure(ErrSetup, "%v; as an administrator, run SELECT"+
+	if stateIn(err) == "42501" && !isBroken(err) {
+		advice := failure(ErrSetup, "%v; as an administrator, run SELECT"+
 			" fence.fence_grant_writer(role, '%s')", err, strings.ReplaceAll(namespace, "'", "''"))
+		return &joined{advice, err, advice.Error()}
 	}
 	return err
 }
@@ -230,7 +258,7 @@ func (s *Session) pollKey(ctx context.Context, n name, writer string) (standing,
 			n.namespace, n.key, s.lease.Milliseconds())
 	}
 	return s.askStanding(ctx, writer, "SELECT fence.fence_campaign($1, $2, $3, $4, $5)",
-		n.namespace, n.key, writer, s.lease.Milliseconds(), s.label)
+		n.namespace, n.key, hide(writer), s.lease.Milliseconds(), s.label)
 }
 
 func (s *Session) askStanding(ctx context.Context, writer, query string,
@@ -254,17 +282,18 @@ func (s *Session) Claim(ctx context.Context, namespace, key string, epoch int64,
 	if r.writer == "" {
 		r.writer = newWriter()
 	}
-	last, err := ask[sql.NullInt64](ctx, s, nil, claim, namespace, key, epoch, r.writer)
+	writer := hide(r.writer)
+	last, err := ask[sql.NullInt64](ctx, s, nil, claim, namespace, key, epoch, writer)
 	if err == nil && !s.sqlite { // an earlier owner may be paused with row locks
 		_, err = ask[any](ctx, s, nil, "SELECT fence.fence_evict($1, $2, $3, $4)",
-			namespace, key, epoch, r.writer)
+			namespace, key, epoch, writer)
 	}
 	if err != nil {
 		return nil, err
 	}
 	sent := now()
 	if _, err = ask[any](ctx, s, nil, renew,
-		namespace, key, epoch, r.writer, s.lease.Milliseconds()); err != nil {
+		namespace, key, epoch, writer, s.lease.Milliseconds()); err != nil {
 		return nil, err
 	}
 	return s.own(ctx, r, standing{Epoch: epoch, Writer: r.writer, Last: last.Int64}, sent)

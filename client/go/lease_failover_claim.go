@@ -1,6 +1,27 @@
 package fencedb // The claim that ends the wait after a failover, and when not to send it.
 
-import "context"
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// failoverWait is what a session has logged of the wait after a failover.
+type failoverWait struct {
+	mu  sync.Mutex
+	end time.Time
+}
+
+// isNew is true once for each wait.
+func (w *failoverWait) isNew(remainingMs int64) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	isNew := time.Now().After(w.end)
+	if isNew {
+		w.end = time.Now().Add(time.Duration(remainingMs)*time.Millisecond + time.Second)
+	}
+	return isNew
+}
 
 // mayClaim tells whether the former primary of a failover cannot have leased the key to another.
 func (o *Owner) mayClaim() bool {
@@ -20,7 +41,8 @@ func (o *Owner) endFailoverWait() error {
 	send := func(ctx context.Context, conn runner) (any, error) {
 		_, err := commit[any](ctx, s, conn, check, o.with()...)
 		if codeOf(err) == "ZF007" && o.mayClaim() && !o.claimSent.Swap(true) {
-			_, _ = commit[any](ctx, s, conn, claim, o.name.namespace, o.name.key, o.epoch+1, newWriter())
+			_, _ = commit[any](ctx, s, conn, claim, o.name.namespace, o.name.key, o.epoch+1,
+				hide(newWriter()))
 		}
 		return nil, err
 	}

@@ -57,8 +57,9 @@ func (s *Session) once(ctx context.Context, namespace, key string, tick sql.Null
 	} else if r.interval < 0 || r.interval == 0 && !tick.Valid {
 		return false, failure(nil, "the interval must be positive, not %v", r.interval)
 	} else if r.interval < time.Second && r.interval%time.Millisecond != 0 { // a number without a unit
-		s.log("fencedb: the interval of %v is in nanoseconds, so it is only %v; multiply it by a unit,"+
-			" as in %d * time.Second", r.name, r.interval, int64(r.interval))
+		s.log(r.about(warning("implausible-interval")), "fencedb: the interval of %v is in"+
+			" nanoseconds, so it is only %v; multiply it by a unit, as in %d * time.Second",
+			r.name, r.interval, int64(r.interval))
 	}
 	r.job = &job{tick: tick, steps: map[string]*sql.Tx{}}
 	o, err := s.campaign(ctx, r)
@@ -68,13 +69,14 @@ func (s *Session) once(ctx context.Context, namespace, key string, tick sql.Null
 		if last := r.job.last; last.State == "overtaken" && r.overtaken != nil {
 			r.overtaken(last.Tick)
 		} else if last.State == "overtaken" {
-			s.log("fencedb: tick %d of %v is skipped, because tick %d is done", tick.Int64, r.name,
+			s.log(r.about(warning("overtaken")),
+				"fencedb: tick %d of %v is skipped, because tick %d is done", tick.Int64, r.name,
 				last.Tick)
 		}
 		return false, nil
 	}
 	defer o.Release()
-	if err = o.run(ctx, work); err == nil {
+	if _, err = o.run(ctx, work); err == nil {
 		err = o.orAbandon(func() error { return o.conclude(ctx) })
 	}
 	return true, err
@@ -175,7 +177,7 @@ func (o *Owner) FinishWith(exec func(query string, values ...any) error) error {
 	}
 	if err == nil {
 		query, values = o.job.calls.mark(o)
-		err = exec(o.name.session.dialect(query), values...)
+		err = exec(o.name.session.dialect(query), revealed(values)...)
 	}
 	return o.noted(FromDriver(err))
 }
@@ -198,7 +200,7 @@ func (currentCalls) once(ctx context.Context, r request, writer string,
 		interval = 1
 	}
 	return s.askStanding(ctx, writer, "SELECT fence.fence_once($1, $2, $3, $4, $5, $6, $7, $8)",
-		r.namespace, r.key, writer, r.job.tick, interval, s.lease.Milliseconds(), s.label,
+		r.namespace, r.key, hide(writer), r.job.tick, interval, s.lease.Milliseconds(), s.label,
 		waited.Milliseconds())
 }
 

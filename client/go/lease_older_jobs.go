@@ -30,7 +30,7 @@ func (c *olderCalls) once(ctx context.Context, r request, writer string,
 	}
 	marks, err := c.readTick(ctx, r)
 	if marks.skipped() && c.inLine {
-		s.undo(resign, r.namespace, r.key, writer)
+		s.undo(resign, r.namespace, r.key, hide(writer))
 	}
 	if marks.skipped() || err != nil {
 		return marks, err
@@ -39,7 +39,7 @@ func (c *olderCalls) once(ctx context.Context, r request, writer string,
 	found, err := s.pollKey(ctx, r.name, writer)
 	if found.Owned { // the previous owner may have finished meanwhile
 		if marks, err = c.readTick(ctx, r); marks.skipped() || err != nil {
-			s.undo(release, r.namespace, r.key, found.Epoch, found.Writer)
+			s.undo(release, r.namespace, r.key, found.Epoch, hide(found.Writer))
 			return marks, err
 		}
 	}

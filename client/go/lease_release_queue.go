@@ -1,9 +1,12 @@
 package fencedb // Releases and resignations, and their repetition.
 
-import "context"
+import (
+	"context"
+	"errors"
+)
 
-// Release stops renewing and gives the key up. Call it after a loss too. After a transient error,
-// the session keeps trying until Close.
+// Release stops renewing and gives the key up. Call it after a loss too. After an error, the session
+// keeps trying until Close: for as long as the error is transient, or the lease may still run.
 //
 // If the last transaction that was given to Assert is still open, the release becomes a part of
 // that transaction, so that it can still commit. Close the transaction's Rows first.
@@ -20,7 +23,7 @@ func (o *Owner) release(mayJoin bool) error {
 			return nil
 		}
 	}
-	return o.name.session.sendOrQueue(queuedRelease{o.sendRelease, o})
+	return o.name.session.sendOrQueue(&queuedRelease{o.sendRelease, o})
 }
 
 func (o *Owner) sendRelease() error {
@@ -33,11 +36,11 @@ func (o *Owner) sendRelease() error {
 
 // giveUp sends a release or a resignation.
 func (s *Session) giveUp(query string, values ...any) error {
-	send := func(ctx context.Context) (any, error) {
+	send := func(ctx context.Context, conn runner) (any, error) {
 		s.letRenewalFirst()
-		return commit[any](ctx, s, s.db, query, values...)
+		return commit[any](ctx, s, conn, query, values...)
 	}
-	_, err := repeated(context.Background(), s, releaseDeadline, nil, send)
+	_, err := onOneConnection(context.Background(), s, releaseDeadline, send)
 	return err
 }
 
@@ -48,24 +51,33 @@ type queuedRelease struct {
 }
 
 // try returns whether it must be sent again.
-func (r queuedRelease) try() (again bool, err error) {
+func (r *queuedRelease) try(s *Session) (again bool, err error) {
 	err = r.send()
-	again = isTransient(err) || r.owner != nil && codeOf(err) == "ZF012"
-	if !again && r.owner != nil {
+	held := r.owner != nil && !errors.Is(err, ErrRefused) && r.owner.renewal.Load().elapsed() < s.lease
+	switch {
+	case err == nil:
+		s.succeeded(r)
+	case s.ctx.Err() == nil && (isTransient(err) || s.outlasts(err, held)):
+		s.failed(r, err)
+		return true, err
+	default:
+		s.withdraw(r)
+	}
+	if r.owner != nil {
 		close(r.owner.answered)
 	}
-	return again, err
+	return false, err
 }
 
 // undo ends a campaign that returns no owner.
 func (s *Session) undo(query string, values ...any) {
-	_ = s.sendOrQueue(queuedRelease{send: func() error { return s.giveUp(query, values...) }})
+	_ = s.sendOrQueue(&queuedRelease{send: func() error { return s.giveUp(query, values...) }})
 }
 
 // sendOrQueue returns the error of the first attempt. It goes on trying in the background, or this
 // process would have to wait for its own lease.
-func (s *Session) sendOrQueue(r queuedRelease) error {
-	again, err := r.try()
+func (s *Session) sendOrQueue(r *queuedRelease) error {
+	again, err := r.try(s)
 	if again {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -78,9 +90,9 @@ func (s *Session) sendOrQueue(r queuedRelease) error {
 
 // repeatReleases sends one at a time, or each would open a connection. One that fails goes
 // behind the others.
-func (s *Session) repeatReleases(first queuedRelease) {
+func (s *Session) repeatReleases(first *queuedRelease) {
 	for again := true; !again || sleep(s.ctx, releasePause); {
-		again, _ = first.try()
+		again, _ = first.try(s)
 		s.mu.Lock()
 		if s.releases = s.releases[1:]; again {
 			s.releases = append(s.releases, first)

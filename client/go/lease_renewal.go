@@ -35,29 +35,47 @@ func (s *Session) renewUntilClose(conn *sql.Conn) {
 			round, rest = now(), s.nearestToLossFirst()
 		}
 		rest = renewable(rest)
+		due := len(rest) > 0
 		var err error
 		if conn != nil {
 			if rest, err = s.renew(conn, rest); err == nil && len(rest) == 0 {
 				err = s.runDiagnosis(conn, round)
 			}
+			// A first break is no outage if a new connection works.
+			if err == nil || failing || !isBroken(err) {
+				s.noteRenewal(due, err)
+			}
 			if err == nil {
 				failing = false
 				continue
-			}
-			if s.warn("could not renew its leases", err); s.sqlite && isTransient(err) {
+			} else if s.sqlite && isTransient(err) {
 				continue
 			}
 			s.suspect(err)
 			go s.discard(conn, !s.sqlite && !isBroken(err)) // it may lead to a former primary
 		}
-		conn, _ = s.reserve(s.ctx, renewalDeadline(s.lease))
-		if conn != nil && isBroken(err) && !failing {
+		var none error
+		if conn, none = s.reserve(s.ctx, renewalDeadline(s.lease)); none != nil {
+			s.noteRenewal(due, none)
+		} else if isBroken(err) && !failing {
 			s.hurry() // only after the first failure in a row
 		}
 		failing = failing || err != nil
 	}
 	if conn != nil {
 		conn.Close()
+	}
+}
+
+// noteRenewal keeps the outage up to date. `due` says that a lease depended on the result.
+func (s *Session) noteRenewal(due bool, err error) {
+	switch party := &s.renewing; {
+	case !due || s.ctx.Err() != nil:
+		s.withdraw(party)
+	case err != nil:
+		s.failed(party, err)
+	default:
+		s.succeeded(party)
 	}
 }
 
@@ -133,7 +151,7 @@ func (s *Session) renewBatch(conn *sql.Conn, due []*Owner) (rest []*Owner, err e
 			Code  string
 		}
 		text, _ := json.Marshal(list)
-		if text, err = call("SELECT fence.fence_renew_many($1, $2)", string(text)); err == nil {
+		if text, err = call("SELECT fence.fence_renew_many($1, $2)", hide(string(text))); err == nil {
 			err = json.Unmarshal(text, &refused)
 		}
 		if err != nil {
@@ -165,6 +183,5 @@ func (s *Session) renewBatch(conn *sql.Conn, due []*Owner) (rest []*Owner, err e
 			rest = append(rest, o)
 		}
 	}
-	s.outage.logged.Store(false)
 	return rest, nil
 }

@@ -76,12 +76,12 @@ func (o *Owner) Sleep(ctx context.Context, duration time.Duration) error {
 func (o *Owner) hasStalled() bool {
 	s, gap := o.name.session, o.clock.gap()
 	if s.maxStall != 0 && gap >= s.maxStall && !o.stalled.Swap(true) {
-		s.log("fencedb: %s stops renewing %v, whose work has stalled for %v", s.label, o,
-			gap.Round(time.Millisecond))
+		s.log(o.about(warning("stalled")), "fencedb: %s stops renewing %v, whose work has stalled"+
+			" for %v", s.label, o, gap.Round(time.Millisecond))
 	} else if s.maxStall == 0 && gap >= s.warnAfter && o.working.Load() {
 		s.warnAfter = 2 * gap
-		s.log("fencedb: %s keeps %v, whose work has shown no progress for %v; WithMaxStall would"+
-			" give it up", s.label, o, gap.Round(time.Millisecond))
+		s.log(o.about(warning("no-progress")), "fencedb: %s keeps %v, whose work has shown no"+
+			" progress for %v; WithMaxStall would give it up", s.label, o, gap.Round(time.Millisecond))
 	}
 	return o.stalled.Load()
 }

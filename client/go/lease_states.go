@@ -86,7 +86,8 @@ func (o *Owner) lose(reason error) {
 		o.superseded.Store(true) // also if the key has ended already
 	}
 	if s := o.name.session; o.end(reason) {
-		s.log("%v: %s lost %v%s", reason, s.label, o, o.inferred(reason))
+		s.log(o.about(warning("lost")).withCode(reason), "%v: %s lost %v%s",
+			reason, s.label, o, o.inferred(reason))
 	}
 }
 

@@ -20,7 +20,7 @@ func (o *Owner) runUnlessStuck(run func()) bool {
 				ending()
 			}
 		}()
-		ending = o.name.session.caught(run)
+		ending = o.caught(run)
 	}()
 	if o.staysStuck(running) {
 		close(abandoned)
@@ -31,12 +31,13 @@ func (o *Owner) runUnlessStuck(run func()) bool {
 }
 
 // caught calls run, and returns a function that repeats its panic, if there was one.
-func (s *Session) caught(run func()) (ending func()) {
+func (o *Owner) caught(run func()) (ending func()) {
 	defer func() {
 		if ending == nil {
 			cause, stack := recover(), debug.Stack()
 			ending = func() {
-				s.logf("fencedb: the leader's work has panicked in %s", stack) // the repeat has another
+				o.name.session.logLines(o.about(warning("panicked")), // the repeat has another stack
+					"fencedb: the leader's work has panicked in "+string(stack))
 				panic(cause)
 			}
 		}
@@ -75,6 +76,6 @@ func (f *Fleet) leaveIfStuck(stalled *Shard) {
 	}
 	f.mu.Unlock()
 	if stuck {
-		f.session.log("fencedb: "+why, stalled, f.session.label)
+		f.session.log(stalled.about(warning("stuck")), "fencedb: "+why, stalled, f.session.label)
 	}
 }

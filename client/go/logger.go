@@ -23,6 +23,75 @@ var inQuotes = strings.NewReplacer(`"`, `\"`, `\`, `\\`)
 
 func quoted(text string) string { return `"` + escaped(inQuotes.Replace(text)) + `"` }
 
-func (s *Session) log(format string, values ...any) {
-	s.logf("%s", escaped(fmt.Sprintf(format, values...)))
+// EventLogger receives a session's log events. A *slog.Logger is one. The fields are names and
+// values in turn. They always have "event" and "label"; docs/operations/monitoring.md lists the
+// rest. The methods must be safe for concurrent use and return soon, because renewals wait for them.
+type EventLogger interface {
+	// Info gets the events of normal operation.
+	Info(message string, fields ...any)
+	// Warn gets all others.
+	Warn(message string, fields ...any)
+}
+
+// WithEventLogger sends every log event to logger, with its fields. By default, only warnings are
+// logged, as text. Of this option and WithLogger, the last one given counts.
+func WithEventLogger(logger EventLogger) SessionOption {
+	return func(s *Session) { s.logger = logger }
+}
+
+// WithLogger sets where warnings are logged as text: losses, stalls, outages, long waits and
+// sessions that cannot be evicted. The default is log.Printf.
+func WithLogger(logf func(format string, values ...any)) SessionOption {
+	return WithEventLogger(textLogger(logf))
+}
+
+type textLogger func(format string, values ...any)
+
+func (textLogger) Info(string, ...any)                {}
+func (logf textLogger) Warn(message string, _ ...any) { logf("%s", message) }
+
+// event is a line of the log, but for its message.
+type event struct {
+	name   string
+	warns  bool
+	fields []any
+}
+
+func info(name string) event    { return event{name: name} }
+func warning(name string) event { return event{name: name, warns: true} }
+
+func (e event) with(fields ...any) event {
+	e.fields = append(e.fields, fields...)
+	return e
+}
+
+func (e event) withCode(err error) event {
+	if code := anyCodeOf(err); code != "" {
+		return e.with("code", code)
+	}
+	return e
+}
+
+func (n name) about(e event) event   { return e.with("namespace", n.namespace, "key", n.key) }
+func (o *Owner) about(e event) event { return o.name.about(e).with("epoch", o.epoch) }
+
+func (s *Session) log(e event, format string, values ...any) {
+	s.logLines(e, escaped(fmt.Sprintf(format, values...)))
+}
+
+// logLines does not escape the message, so it is only for a stack.
+func (s *Session) logLines(e event, message string) {
+	fields := append([]any{"event", e.name, "label", s.label}, e.fields...)
+	if e.warns {
+		s.logger.Warn(message, fields...)
+	} else {
+		s.logger.Info(message, fields...)
+	}
+}
+
+// logTerm logs that a leader or a shard has "acquired" or "released" its key.
+func (o *Owner) logTerm(verb string) {
+	if s := o.name.session; verb == "acquired" || !o.isLost() {
+		s.log(o.about(info(verb)), "fencedb: %s %s %v", s.label, verb, o)
+	}
 }

@@ -69,7 +69,7 @@ func newOwner(ctx, calls context.Context, r request, won standing, sent instant)
 
 // with returns the arguments of a call as this owner.
 func (o *Owner) with(more ...any) []any {
-	return append([]any{o.name.namespace, o.name.key, o.epoch, o.writer()}, more...)
+	return append([]any{o.name.namespace, o.name.key, o.epoch, hidden{o.writer}}, more...)
 }
 
 // Epoch returns the number that rises with each new owner of the key.
@@ -100,10 +100,11 @@ func (o *Owner) workContext(outer context.Context) (context.Context, func(cause 
 	return ctx, cancel
 }
 
-// run calls work. If that succeeds, its context lives on until the release.
-func (o *Owner) run(outer context.Context, work Work) error {
+// run calls work. If that succeeds, its context lives on until the release. The results are those
+// of explain.
+func (o *Owner) run(outer context.Context, work Work) (unchecked bool, _ error) {
 	ctx, _ := o.workContext(outer)
-	return o.Explain(outer, o.orAbandon(func() error { return work(ctx, o) }))
+	return o.explain(outer, o.orAbandon(func() error { return work(ctx, o) }))
 }
 
 // orAbandon ends the work's transactions if do fails or panics. It also keeps Release out of one

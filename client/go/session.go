@@ -32,7 +32,7 @@ type Session struct {
 	lease    time.Duration
 	deadline time.Duration // see callDeadline
 	label    string
-	logf     func(format string, values ...any)
+	logger   EventLogger
 	lazy     bool
 
 	maxStall  time.Duration // 0 without WithMaxStall
@@ -42,7 +42,11 @@ type Session struct {
 	connected chan struct{} // closed when server is known
 	campaigns atomic.Bool   // false for a database of Fence 0.2.0
 	jobs      atomic.Bool   // false before Fence 0.4.0
+	route     route
+	late      lateDials
 	outage    outage
+
+	failoverWait failoverWait
 
 	idleAreHidden atomic.Bool // see connection_pool.go
 
@@ -58,7 +62,7 @@ type Session struct {
 	mu       sync.Mutex
 	owners   map[*Owner]struct{} // nil after Close
 	fleets   map[*Fleet]struct{} // nil after Close
-	releases []queuedRelease     // repeatReleases is sending the first one
+	releases []*queuedRelease    // repeatReleases is sending the first one
 }
 
 // SessionOption configures a Session.
@@ -70,12 +74,6 @@ func WithLease(lease time.Duration) SessionOption { return func(s *Session) { s.
 
 // WithLabel names this process in fence_candidates, in up to 255 bytes. The default is host:pid.
 func WithLabel(label string) SessionOption { return func(s *Session) { s.label = label } }
-
-// WithLogger sets where losses, stalls, outages, long waits and sessions that cannot be evicted
-// are logged. The default is log.Printf.
-func WithLogger(logf func(format string, values ...any)) SessionOption {
-	return func(s *Session) { s.logf = logf }
-}
 
 // WithLazyConnect leaves connecting, and its errors, to the first call that needs the database. By
 // default, NewSession connects.
@@ -90,13 +88,16 @@ func WithLazyConnect() SessionOption { return func(s *Session) { s.lazy = true }
 func NewSession(ctx context.Context, db *sql.DB, options ...SessionOption) (*Session, error) {
 	host, _ := os.Hostname()
 	s := &Session{db: db, lease: 30 * time.Second, label: fmt.Sprintf("%s:%d", host, os.Getpid()),
-		logf: log.Printf, connected: make(chan struct{}), outage: outage{begun: true},
+		logger: textLogger(log.Printf), connected: make(chan struct{}), route: route{down: true},
+		late:    lateDials{arrivals: make(chan *sql.Conn)},
 		stopped: make(chan struct{}), owners: map[*Owner]struct{}{}, fleets: map[*Fleet]struct{}{},
 		diagnoses: make(chan diagnosis), hurried: make(chan struct{}, 1)}
 	for _, option := range options {
 		option(s)
 	}
-	if s.lease < 100*time.Millisecond || s.lease > 24*time.Hour {
+	if s.logger == nil {
+		return nil, failure(nil, "WithEventLogger needs a logger, not nil")
+	} else if s.lease < 100*time.Millisecond || s.lease > 24*time.Hour {
 		return nil, failure(nil, "the lease must be 100ms to 24h, not %v", s.lease)
 	} else if s.maxStall != 0 && s.maxStall < s.lease {
 		return nil, failure(nil, "WithMaxStall must be at least the lease of %v, not %v", s.lease,
@@ -107,6 +108,7 @@ func NewSession(ctx context.Context, db *sql.DB, options ...SessionOption) (*Ses
 		return nil, failure(ErrSetup,
 			"a session reserves a connection, so SetMaxOpenConns must allow two")
 	}
+	s.ctx, s.stop = context.WithCancel(context.Background())
 	var conn *sql.Conn
 	if !s.lazy {
 		err := s.reach(ctx, nil)
@@ -114,10 +116,10 @@ func NewSession(ctx context.Context, db *sql.DB, options ...SessionOption) (*Ses
 			conn, err = s.reserve(ctx, s.deadline)
 		}
 		if err != nil {
+			s.stop()
 			return nil, err
 		}
 	}
-	s.ctx, s.stop = context.WithCancel(context.Background())
 	go s.renewUntilClose(conn)
 	return s, nil
 }

@@ -7,6 +7,10 @@ const (
 	releaseDeadline = 2 * time.Second
 	releasePause    = 200 * time.Millisecond
 	termInterval    = 250 * time.Millisecond
+
+	longestWorkPause = 32 // times fleetInterval
+	// lateDeadline ends a late attempt to connect. Linux gives up on a silent host after 127 s.
+	lateDeadline = 5 * time.Minute
 )
 
 func renewalInterval(lease time.Duration) time.Duration { return lease / 3 }
@@ -30,6 +34,22 @@ func commitDeadline(lease time.Duration) time.Duration { return max(callDeadline
 // connectPause returns the pause that follows this one, after another failure.
 func connectPause(previous time.Duration) time.Duration {
 	return min(max(2*previous, 50*time.Millisecond), time.Second)
+}
+
+// refusalLimit is how long a session outlasts logins that are all refused.
+func refusalLimit(lease time.Duration) time.Duration { return 10 * lease }
+
+// dialSpacing is the least time between attempts to connect while so many hang.
+func dialSpacing(hanging int) time.Duration {
+	if hanging < 3 {
+		return 0
+	}
+	return time.Duration(hanging) * 2 * time.Second
+}
+
+// nextReminder returns the age of an outage at the reminder that follows the one at this age.
+func nextReminder(age time.Duration) time.Duration {
+	return min(max(3*age, 10*time.Second), age+time.Hour)
 }
 
 // min and max are built in from Go 1.21 on.

@@ -101,7 +101,7 @@ func (o *Owner) logBlocker(pid int, installer string) {
 			"; docs/operations/managed.md lists other causes, such as a COPY that may be alive"
 	}
 	if isNew(message) {
-		o.name.session.log("fencedb: %s; %s", message, remedy)
+		o.name.session.log(o.about(warning("cannot-evict")), "fencedb: %s; %s", message, remedy)
 	}
 }
 
@@ -129,7 +129,7 @@ func diagnose[T any](ctx context.Context, s *Session, fields func(*T) []any, que
 	done := make(chan error, 1)
 	run := func(on runner, timeout time.Duration) (err error) {
 		found, err = timed(s.ctx, timeout, nil, func(ctx context.Context) ([]T, error) {
-			tx, err := begin(ctx, on, nil)
+			tx, err := s.begin(ctx, on, nil)
 			if err != nil {
 				return nil, err
 			}

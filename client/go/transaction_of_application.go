@@ -44,7 +44,7 @@ func (o *Owner) Assertion() (query string, values []any, err error) {
 	}
 	o.watch(nil)
 	o.Progress()
-	return o.name.session.dialect(assert), o.with(), nil
+	return o.name.session.dialect(assert), revealed(o.with()), nil
 }
 
 // runIn runs a statement in the application's transaction.
@@ -83,22 +83,28 @@ func hasEnded(tx *sql.Tx) bool { return errors.Is(tx.Stmt(new(sql.Stmt)).Close()
 // connection broke may still have been stored before the loss. Lead and Once call Explain on the
 // error of their work.
 func (o *Owner) Explain(ctx context.Context, err error) error {
+	_, err = o.explain(ctx, err)
+	return err
+}
+
+// explain also returns whether the check of the key has failed.
+func (o *Owner) explain(ctx context.Context, err error) (unchecked bool, _ error) {
 	if err = o.noted(FromDriver(err)); err == nil {
-		return nil
+		return false, nil
 	}
 	ctx, cancel := o.pastStop(ctx)
 	defer cancel()
 	if s := o.name.session; o.Err() == nil && ctx.Err() == nil {
 		s.suspect(err)
 		_, refusal := ask[any](ctx, s, o.ctx.Done(), check, o.with()...)
-		_ = o.noted(refusal)
+		unchecked = o.noted(refusal) != nil && !isPoolClosed(refusal)
 	}
 	var own *Error
 	switch loss := o.Err(); {
 	case loss != nil && is(err, ErrConnectionLost, context.Canceled, sql.ErrTxDone):
-		return loss
+		err = loss
 	case loss != nil && loss != errReleased && !errors.As(err, &own):
-		return join(loss, err, o.writer())
+		err = join(loss, err, o.writer())
 	}
-	return err
+	return unchecked, err
 }

@@ -12,8 +12,6 @@ import (
 type transaction interface {
 	// text returns the one value that a statement selects, or "" for NULL.
 	text(ctx context.Context, query string, values ...any) (string, error)
-	// checkOpen runs isOpen.
-	checkOpen(ctx context.Context) error
 	commit(ctx context.Context) error
 	rollback() error
 	// standard returns nil unless the transaction is one of database/sql.
@@ -28,11 +26,6 @@ type standardTx struct {
 func (t standardTx) text(ctx context.Context, query string, values ...any) (string, error) {
 	found, err := value[sql.NullString](ctx, t.session, t.tx, query, values...)
 	return found.String, err
-}
-
-func (t standardTx) checkOpen(ctx context.Context) error {
-	_, err := t.tx.ExecContext(ctx, isOpen)
-	return err
 }
 
 func (t standardTx) commit(context.Context) error { return t.tx.Commit() }
@@ -73,7 +66,7 @@ func (o *Owner) Transact(ctx context.Context, work func(*sql.Tx) error) error {
 func (o *Owner) transact(ctx context.Context, work func(context.Context, *sql.Tx) error) error {
 	s := o.name.session
 	return asOwner(ctx, o, func(life, attempt context.Context) (standardTx, error) {
-		tx, err := beginFor(life, attempt, s.db) // database/sql rolls back when life ends
+		tx, err := s.beginFor(life, attempt) // database/sql rolls back when life ends
 		if err == nil && o.job != nil {
 			o.job.own.Store(tx, true)
 		}
@@ -99,7 +92,7 @@ func asOwner[T transaction](ctx context.Context, o *Owner, open opener[T],
 	s, lost := o.name.session, o.calls.Done()
 	life, cancel := until(ctx, lost)
 	defer cancel()
-	var tx T
+	var tx *marked[T]
 	if err := o.job.attempt(nil, func() (err error) {
 		if err = o.Err(); err == nil {
 			tx, err = beginAsserted(life, o, open)
@@ -116,16 +109,16 @@ func asOwner[T transaction](ctx context.Context, o *Owner, open opener[T],
 		return err
 	}
 
-	err := work(life, tx)
+	err := work(life, tx.inner)
 	if err == nil {
 		err = o.Err()
 	}
-	if err == nil && !s.sqlite {
+	if err == nil {
 		err = send(life, s.deadline, tx.checkOpen)
 	}
 	if err != nil {
 		_ = send(detached{ctx}, s.deadline, func(context.Context) error { return tx.rollback() })
-		return o.explained(ctx, err)
+		return tx.unlessStored(life, o.explained(ctx, err))
 	}
 	if err = send(detached{ctx}, commitDeadline(s.lease), tx.commit); err == nil {
 		o.Progress()
@@ -136,14 +129,16 @@ func asOwner[T transaction](ctx context.Context, o *Owner, open opener[T],
 	return o.explained(ctx, err)
 }
 
-func beginAsserted[T transaction](life context.Context, o *Owner, open opener[T]) (T, error) {
-	s := o.name.session
-	return repeated(life, s, s.deadline, o.calls.Done(), func(ctx context.Context) (T, error) {
+func beginAsserted[T transaction](life context.Context, o *Owner,
+	open opener[T]) (*marked[T], error) {
+	s, lost := o.name.session, o.calls.Done()
+	return repeated(life, s, s.deadline, lost, func(ctx context.Context) (*marked[T], error) {
 		s.letRenewalFirst()
-		tx, err := open(life, ctx)
+		inner, err := open(life, ctx)
 		if err != nil {
-			return tx, err
+			return nil, err
 		}
+		tx := &marked[T]{transaction: inner, inner: inner, session: s}
 		if err = o.assertIn(ctx, tx); err == nil {
 			err = ctx.Err() // the caller has stopped waiting for this attempt
 		}
@@ -167,7 +162,7 @@ func (o *Owner) explained(ctx context.Context, err error) error {
 		return loss // lib/pq's error for the statement that the loss has cancelled
 	}
 	if isBroken(err) && !errors.Is(err, ErrConnectionLost) {
-		err = failure(ErrConnectionLost, "no connection to the database: %v", err)
+		err = join(errNoConnection, err, o.writer())
 	}
 	if is(err, ErrConnectionLost, context.Canceled, sql.ErrTxDone) {
 		return o.Explain(ctx, err) // the usual cause is eviction by a successor

@@ -3,7 +3,6 @@ package fencedb // An owner's own transaction on pgx, without database/sql.
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"sync"
 )
 
@@ -68,6 +67,8 @@ func (c *nativeCall[Tag, Row]) open(_, ctx context.Context) (none nativeTx[Tag, 
 	tx, err := c.begin(ctx)
 	if isBroken(err) && c.readOnly != nil { // a *pgx.Conn has no other connection
 		return none, c.readOnly
+	} else if isLogin(err) {
+		return none, c.owner.name.session.notConnected(ctx, err)
 	} else if err != nil {
 		return none, err
 	}
@@ -107,20 +108,10 @@ type nativeTx[Tag any, Row interface{ Scan(...any) error }] struct {
 	tx   NativeTx[Tag, Row]
 }
 
-// hidden is a parameter that pgx's tracers cannot print.
-type hidden struct{ text func() string }
-
-func (h hidden) Value() (driver.Value, error) { return h.text(), nil }
-
 func (t nativeTx[Tag, Row]) text(ctx context.Context, query string, values ...any) (string, error) {
 	c := t.call
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for i, value := range values {
-		if value == c.owner.writer() {
-			values[i] = hidden{c.owner.writer}
-		}
-	}
 	var found sql.NullString
 	err := t.tx.QueryRow(ctx, query, values...).Scan(&found)
 	if isReadOnly(err) { // the pool would keep it, so let a rollback fail, which closes it
@@ -129,19 +120,6 @@ func (t nativeTx[Tag, Row]) text(ctx context.Context, query string, values ...an
 		_, c.readOnly = t.tx.Rollback(ended), err
 	}
 	return found.String, err
-}
-
-var errNotOpen = failure(nil, "work must leave its transaction open, with no error ignored and no"+
-	" rows unread; if it has committed, its writes are stored")
-
-func (t nativeTx[Tag, Row]) checkOpen(ctx context.Context) error {
-	t.call.mu.Lock()
-	defer t.call.mu.Unlock()
-	_, err := t.tx.Exec(ctx, isOpen)
-	if err != nil && !isBroken(err) && ctx.Err() == nil { // pgx's own words do not name the mistake
-		return join(errNotOpen, err, t.call.owner.writer())
-	}
-	return err
 }
 
 func (t nativeTx[Tag, Row]) commit(ctx context.Context) error {

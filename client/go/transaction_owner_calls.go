@@ -49,7 +49,7 @@ func (o *Owner) change(ctx context.Context, tx *sql.Tx,
 		} else if s.letRenewalFirst(); s.sqlite {
 			return nil, statement(ctx, on)
 		}
-		own, err := begin(ctx, s.db, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+		own, err := s.begin(ctx, s.db, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
 		if err != nil {
 			return nil, err
 		}

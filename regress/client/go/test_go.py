@@ -64,6 +64,13 @@ def test_api(run_tests, libraries, driver):
     assert run_tests(api_tests(libraries), driver).count("--- PASS") >= 10
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("engine", ["postgresql"])
+def test_attempts_to_connect_that_hang(run_tests, monkeypatch):
+    monkeypatch.setenv("LONG", "1")
+    assert "--- PASS" in run_tests(api_tests("debian"), "pq", "-test.run=TestAttemptsThatHang")
+
+
 @pytest.mark.parametrize("engine", ["postgresql"])
 def test_no_claim_after_a_release_in_a_transaction(run_tests):
     program = api_tests("debian")  # whose client a mutant can replace
@@ -100,11 +107,11 @@ def test_a_poolers_refusal_is_final_and_its_outage_is_logged_once(place, databas
         actor = stage.actor(late=True, **address)
         pooler.stop()
         order = actor.send("once k 1 60000")
-        wait_until(lambda: "tries again" in actor.said())
+        wait_until(lambda: "cannot use the database" in actor.said())
         holds_for(0.5, lambda: not order.reply())
         pooler.start()
 
-        assert (order.answer(), actor.said().count("tries again")) == ("ran", 1)
+        assert (order.answer(), actor.said().count("will try again")) == ("ran", 1)
 
 
 @pytest.fixture(name="build_leader", scope="module")

@@ -76,7 +76,7 @@ def test_pgx_5(address, engine):
 @ON_POSTGRESQL
 @pytest.mark.parametrize("installed", ["0.3.0"])
 def test_a_job_on_a_server_without_fence_step(address):
-    assert run_tests(address, "-test.run=TestAJob") == 2
+    assert run_tests(address, "-test.run=TestAJob") == 3
 
 
 @ON_POSTGRESQL

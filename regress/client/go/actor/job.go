@@ -109,6 +109,8 @@ func (j *job) take(verb, connection string) {
 		_ = j.owner.Finish(j.ctx, tx)
 	case "insert":
 		j.insert(tx)
+	case "restart":
+		_ = restart(tx)
 	case "slow":
 		fmt.Println(j.id, "paused")
 		_ = slow(j.ctx, tx)

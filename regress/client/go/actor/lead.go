@@ -18,13 +18,13 @@ var hangs sync.Map // key: the *order that its work has yet to obey
 
 type statements = func(context.Context, *sql.Tx) error
 
-func (o *order) lead(key string, quiet bool) error {
+func (o *order) lead(key, how string) error {
 	ctx, stop := signal.NotifyContext(o.ctx, syscall.SIGTERM)
 	defer stop()
 	work := func(ctx context.Context, owner *fencedb.Owner) (err error) {
 		keep(key, owner, nil)
 		fmt.Println("leading", key, owner.Epoch())
-		for quiet && err == nil {
+		for how == "quiet" && err == nil {
 			err = owner.Sleep(ctx, time.Hour)
 		}
 		transact := func(ctx context.Context, work statements) error {
@@ -37,8 +37,12 @@ func (o *order) lead(key string, quiet bool) error {
 		}
 		return err
 	}
+	var options []fencedb.Option
+	if how == "retry" {
+		options = append(options, fencedb.WithRetry())
+	}
 	for { // Lead returns after the order release
-		if err := session.Lead(ctx, "scene", key, work); !isRelease(err) {
+		if err := session.Lead(ctx, "scene", key, work, options...); !isRelease(err) {
 			return err
 		}
 	}

@@ -78,12 +78,23 @@ func keep(key string, owner *fencedb.Owner, err error) (any, error) {
 	return owner.Epoch(), nil
 }
 
+func restart(tx *sql.Tx) error {
+	_, err := tx.Exec("ROLLBACK")
+	if err == nil {
+		_, err = tx.Exec("BEGIN")
+	}
+	return err
+}
+
 func (o *order) write(ctx context.Context, owner *fencedb.Owner, note string, finish bool) error {
 	work := func(ctx context.Context, tx *sql.Tx) error {
 		_, err := tx.ExecContext(ctx, "INSERT INTO work VALUES ($1, $2, $3)", o.words[1], owner.Epoch(), note)
 		if err == nil && o.words[len(o.words)-1] == "pause" {
 			fmt.Println(o.id, "paused")
 			<-o.resume
+		}
+		if err == nil && o.words[len(o.words)-1] == "restart" {
+			err = restart(tx)
 		}
 		if err == nil && finish {
 			err = owner.Finish(ctx, tx)
@@ -172,7 +183,7 @@ func (o *order) obey() (any, error) {
 	case "hang":
 		hangs.Store(key, o)
 	case "lead":
-		return "", o.lead(key, words[2] == "quiet")
+		return "", o.lead(key, words[2])
 	case "join", "wait", "leave", "shards", "shard_of", "locate", "admit", "open":
 		return o.obeyInFleet()
 	case "memory":
@@ -215,6 +226,9 @@ func main() {
 		options = append(options, fencedb.WithMaxStall(math.MaxInt64))
 	} else if stall != "" {
 		options = append(options, fencedb.WithMaxStall(milliseconds(stall)))
+	}
+	if os.Getenv("EVENTS") != "" {
+		options = append(options, fencedb.WithEventLogger(eventLogger()))
 	}
 	db = drivers.Open(os.Args[1])
 	if session, err = fencedb.NewSession(context.Background(), db, options...); err != nil {

@@ -153,8 +153,9 @@ func TestTransactSucceedsOnlyIfItCommitted(t *testing.T) {
 	s := open(t)
 	owner := s.acquire()
 	endings := map[string]func(*sql.Tx){
-		"Rollback": func(tx *sql.Tx) { tx.Rollback() },
-		"ROLLBACK": func(tx *sql.Tx) { tx.Exec("ROLLBACK") },
+		"Rollback":           func(tx *sql.Tx) { tx.Rollback() },
+		"ROLLBACK":           func(tx *sql.Tx) { tx.Exec("ROLLBACK") },
+		"ROLLBACK and BEGIN": func(tx *sql.Tx) { tx.Exec("ROLLBACK"); tx.Exec("BEGIN") },
 		"an ignored refusal": func(tx *sql.Tx) {
 			tx.Exec("SELECT " + map[bool]string{false: "fence."}[sqlite] +
 				"fence_assert('scene', 'other', 1, '5f0c3d52-8c1e-4b0e-9d0a-3d1f6c2b7e11')")

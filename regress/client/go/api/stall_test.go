@@ -46,8 +46,8 @@ func panics() { panic(os.ErrClosed) }
 func TestLeadEndsItsCallerAsItsWorkEnded(t *testing.T) {
 	var logged atomic.Value
 	s := open(t, fencedb.WithMaxStall(never), fencedb.WithLogger(func(_ string, values ...any) {
-		if stack, is := values[0].([]byte); is {
-			logged.Store(string(stack))
+		if stack, is := values[0].(string); is && strings.Contains(stack, "panicked") {
+			logged.Store(stack)
 		}
 	}))
 	ending := func(end func()) (result any) {

@@ -15,6 +15,7 @@ import (
 	"fencedb"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/jackc/pgx/v5/tracelog"
 )
 
@@ -91,6 +92,8 @@ func TestItSucceedsOnlyIfItCommitted(t *testing.T) {
 		{"file already closed", func(context.Context, pgx.Tx) error { return os.ErrClosed }},
 		{"stored: tx is closed", func(ctx context.Context, tx pgx.Tx) error { return tx.Rollback(ctx) }},
 		{"work must leave its transaction open", ignoring("ROLLBACK")},
+		{"has already ended", ignoring("ROLLBACK; BEGIN")},
+		{"has already ended", ignoring("ROLLBACK AND CHAIN")},
 		{"25P02", ignoring("SELECT 1/0")},
 		{"context canceled", func(context.Context, pgx.Tx) error { cancel(); return nil }},
 	} {
@@ -101,6 +104,35 @@ func TestItSucceedsOnlyIfItCommitted(t *testing.T) {
 
 	s.is(fencedb.Transact(ctx, s.acquire(), conn.Begin, s.insert), nil)
 	s.equal(s.rows("work"))(1)
+}
+
+func TestWorkThatCommitsAndClosesItsConnectionGetsAFinalError(t *testing.T) {
+	s := open(t)
+	err := fencedb.Transact(ctx, s.acquire(), s.pool.Begin, s.insertAnd(
+		func(ctx context.Context, tx pgx.Tx) error {
+			_, err := tx.Exec(ctx, "COMMIT")
+			s.is(err, nil)
+			return tx.Conn().Close(ctx)
+		}))
+	s.says(err, "has already ended")
+	s.equal(errors.Is(err, fencedb.ErrConnectionLost), s.rows("work"))(false, 1)
+}
+
+func TestAJobWhoseTransactionWasReplacedIsNotDone(t *testing.T) {
+	s := open(t)
+	_, err := s.once(1, func(ctx context.Context, owner *fencedb.Owner) error {
+		return fencedb.Transact(ctx, owner, s.pool.Begin, s.insertAnd(
+			func(ctx context.Context, tx pgx.Tx) error {
+				exec := func(query string, values ...any) error {
+					_, err := tx.Exec(ctx, query, values...)
+					return err
+				}
+				s.is(exec("ROLLBACK; BEGIN"), nil)
+				return owner.FinishWith(exec)
+			}))
+	})
+	s.says(err, "has already ended")
+	s.equal(s.once(1, func(context.Context, *fencedb.Owner) error { return nil }))(true, nil)
 }
 
 func TestAPanicOrGoexitRollsBack(t *testing.T) {
@@ -195,7 +227,7 @@ func TestABrokenConnectionMeansWhatItDoesForDatabaseSQL(t *testing.T) {
 		return fencedb.Transact(ctx, owner, pool.Begin, s.insert)
 	}
 	s.is(cutAt("INSERT"), fencedb.ErrConnectionLost)
-	s.is(cutAt("SAVEPOINT"), fencedb.ErrConnectionLost)
+	s.is(cutAt("if_assigned"), fencedb.ErrConnectionLost)
 	for _, repeatable := range []string{"begin", "SET TRANSACTION", "fence_assert"} {
 		s.is(cutAt(repeatable), nil)
 	}
@@ -207,7 +239,7 @@ func TestABrokenConnectionMeansWhatItDoesForDatabaseSQL(t *testing.T) {
 func TestALossEndsTheWaitForASilentConnection(t *testing.T) {
 	s := open(t)
 	for text, kind := range map[string]error{"begin": fencedb.ErrRefused,
-		"fence_assert": fencedb.ErrRefused, "SAVEPOINT": fencedb.ErrRefused,
+		"fence_assert": fencedb.ErrRefused, "if_assigned": fencedb.ErrRefused,
 		"commit": fencedb.ErrUnknownOutcome} {
 		s.key = fmt.Sprint(t.Name(), len(text))
 		owner := s.acquire()
@@ -261,7 +293,7 @@ func TestAShardWritesWhileItDrains(t *testing.T) {
 
 func TestTheWriterReachesTheServerButNoTracerInEveryMode(t *testing.T) {
 	s := open(t)
-	owner := s.acquire()
+	var writers []string
 	var mu sync.Mutex
 	var said strings.Builder
 	log := func(_ context.Context, _ tracelog.LogLevel, _ string, data map[string]any) {
@@ -269,16 +301,33 @@ func TestTheWriterReachesTheServerButNoTracerInEveryMode(t *testing.T) {
 		defer mu.Unlock()
 		fmt.Fprintf(&said, "%+v %#v\n", data, data)
 	}
+	count := func(words string) int {
+		mu.Lock()
+		defer mu.Unlock()
+		return strings.Count(said.String(), words)
+	}
 	for mode := pgx.QueryExecModeCacheStatement; mode <= pgx.QueryExecModeSimpleProtocol; mode++ {
 		pool := s.newPool(func(config *pgx.ConnConfig) {
 			config.DefaultQueryExecMode = mode
 			config.Tracer = &tracelog.TraceLog{Logger: tracelog.LoggerFunc(log),
 				LogLevel: tracelog.LogLevelTrace}
 		})
+		session, err := fencedb.NewSession(ctx, stdlib.OpenDBFromPool(pool),
+			fencedb.WithLease(3*time.Second))
+		s.is(err, nil)
+		s.Cleanup(func() { session.Close() })
+		s.Session, s.key = session, fmt.Sprint(t.Name(), mode)
+		owner := s.acquire()
+		writers = append(writers, owner.Writer())
 		s.is(fencedb.Transact(ctx, owner, pool.Begin, s.insert), nil)
+		s.is(owner.Put(ctx, "name", nil), nil)
+		for renewals := count("fence_renew_many"); count("fence_renew_many") == renewals; {
+			s.is(owner.Sleep(ctx, 20*time.Millisecond), nil)
+		}
+		s.equal(owner.Release(), s.rows("work"))(nil, 1)
 	}
-	mu.Lock()
-	defer mu.Unlock()
-	s.equal(s.rows("work"), strings.Contains(said.String(), "fence_assert"),
-		strings.Contains(said.String(), owner.Writer()))(5, true, false)
+	s.equal(count("fence_assert") > 0, count("SQLSTATE"), count("PgError"))(true, 0, 0)
+	for _, writer := range writers {
+		s.equal(count(writer))(0)
+	}
 }

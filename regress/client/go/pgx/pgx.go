@@ -8,6 +8,7 @@ import (
 	"database/sql"
 	"os"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jackc/pgx/v5/stdlib"
 )
@@ -15,16 +16,24 @@ import (
 // NewPool has another name in pgx 4.
 var NewPool = pgxpool.New
 
-// Open takes a URL with a query. If GO_DRIVER is pgxpool, the connections belong to such a pool.
-func Open(url string) (*sql.DB, error) {
+// Open completes a URL with a query. If GO_DRIVER is pgxpool, it also opens a database whose
+// connections belong to such a pool.
+func Open(url string, before func(context.Context) error) (string, *sql.DB, error) {
 	url += "&default_query_exec_mode=cache_describe"
 	if os.Getenv("GO_DRIVER") != "pgxpool" {
-		return sql.Open("pgx", url)
+		return url, nil, nil
 	}
-	pool, err := NewPool(context.Background(),
-		url+"&pool_max_conns="+cmp.Or(os.Getenv("MOST_CONNECTIONS"), "20"))
+	config, err := pgxpool.ParseConfig(
+		url + "&pool_max_conns=" + cmp.Or(os.Getenv("MOST_CONNECTIONS"), "20"))
 	if err != nil {
-		return nil, err
+		return url, nil, err
 	}
-	return stdlib.OpenDBFromPool(pool), nil
+	if before != nil {
+		config.BeforeConnect = func(ctx context.Context, _ *pgx.ConnConfig) error { return before(ctx) }
+	}
+	pool, err := pgxpool.NewWithConfig(context.Background(), config)
+	if err != nil {
+		return url, nil, err
+	}
+	return url, stdlib.OpenDBFromPool(pool), nil
 }

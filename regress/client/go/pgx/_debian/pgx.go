@@ -2,6 +2,7 @@
 package pgx
 
 import (
+	"context"
 	"database/sql"
 
 	"github.com/jackc/pgx/v4/pgxpool"
@@ -11,7 +12,7 @@ import (
 // NewPool has another name in pgx 5.
 var NewPool = pgxpool.Connect
 
-// Open takes a URL with a query.
-func Open(url string) (*sql.DB, error) {
-	return sql.Open("pgx", url+"&statement_cache_mode=describe")
+// Open completes a URL with a query. pgx 4 cannot open a database on a pgxpool.
+func Open(url string, _ func(context.Context) error) (string, *sql.DB, error) {
+	return url + "&statement_cache_mode=describe", nil, nil
 }
