@@ -15,4 +15,4 @@ def jar(name: str) -> Path:
     path = next(found, None)
     if not (path and shutil.which("javac")):
         pytest.skip(f"a JDK or {name}.jar is not installed; run `scripts/deps {remedy}`")
-    return path
+    return Path(path)
