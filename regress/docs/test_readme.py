@@ -3,7 +3,6 @@ import contextlib
 import re
 import subprocess
 import sys
-import time
 
 import node_modules
 import pytest
@@ -90,8 +89,7 @@ def test_the_leader(set_up, run, tmp_path):
 
 @pytest.mark.with_newest
 @pytest.mark.slow
-def test_the_leader_resumes_behind_a_first_host_that_drops_all_packets(start, tmp_path,
-                                                                       record_property):
+def test_the_leader_resumes_behind_a_first_host_that_drops_all_packets(start, tmp_path):
     def ticks():
         return int(server.sql("SELECT count(*) FROM tick"))
 
@@ -102,9 +100,8 @@ def test_the_leader_resumes_behind_a_first_host_that_drops_all_packets(start, tm
             "PGHOST": f"{first.host},{second.host}", "PGPORT": f"{first.port},{second.port}"})
         wait_until(ticks)
         first.drop()
-        dropped_at, before = time.monotonic(), ticks()
+        before = ticks()
         wait_until(lambda: ticks() > before + 1)  # one may have been under way
-        record_property("seconds", time.monotonic() - dropped_at)
 
         leader.wait_until_it_says(f"can use the database at {second.address} again")
         assert f"cannot use the database at {first.address}" in leader.said()

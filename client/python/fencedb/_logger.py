@@ -1,6 +1,7 @@
 """The logger, and names that are safe to print."""
 import logging
 import re
+from typing import Mapping
 
 # The characters that core/base/escape.cc escapes: controls, line separators and direction marks.
 CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]")
@@ -28,13 +29,14 @@ def warn(message: str, *values: object) -> None:
     logger.warning(message, *(escape(str(value)) for value in values), stacklevel=2)
 
 
-def log_event(level: int, event: str, fields: dict[str, object], message: str, *values: object,
-              exc_info: BaseException | None = None) -> None:
+def log_event(level: int, event: str, fields: Mapping[str, object], message: str,
+              *values: object, exc_info: BaseException | None = None) -> None:
     """An event of docs/operations/monitoring.md#the-clients-log. Fields that are None are left out.
     For the events of a key that is or was owned, use `Lease.log`."""
-    known = {name: value for name, value in fields.items() if value is not None}
+    known: dict[str, object] = {"event": event}
+    known.update((name, value) for name, value in fields.items() if value is not None)
     logger.log(level, message, *(escape(str(value)) for value in values), exc_info=exc_info,
-               extra={"fence": {"event": event, **known}}, stacklevel=2)
+               extra={"fence": known}, stacklevel=2)
 
 
 def warn_once(message: str, remedy: str) -> None:

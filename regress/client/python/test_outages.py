@@ -156,6 +156,24 @@ async def test_a_late_connection_serves_the_next_attempt(connect, awaits, short_
     await until(lambda: all(db.closed for db in connect.made))
 
 
+@only("postgresql", awaits=True)
+@in_loop
+async def test_an_attempt_whose_connection_has_served_another_calls_again(connect, awaits):
+    """Otherwise a call that hangs could cost the renewals their new connection."""
+    never, free = connect.hold(1), connect.hold(1)
+    calls = fencedb.AsyncSession(connect)._state.pool.calls
+    attempts = [asyncio.create_task(calls.outcome(LONGEST, lambda: False)) for _ in range(2)]
+    await until(lambda: len(connect.calls) == 2)
+    free.set()
+
+    done, _ = await asyncio.wait(attempts, return_when=asyncio.FIRST_COMPLETED)
+    if attempts[1] in done and attempts[0] not in done:
+        never.set()
+    assert set(await asyncio.gather(*attempts)) <= set(connect.made)
+    for db in connect.made:
+        await db.close()
+
+
 @in_both_runtimes
 @in_loop
 async def test_a_late_connection_goes_back_to_its_pool(open_pool, awaits, short_deadline):
@@ -247,7 +265,7 @@ def test_the_events_of_a_leaders_key(place, database, events):
 @in_loop
 async def test_a_wait_outlasts_an_error_of_sqlite(place, database, awaits, events, monkeypatch):
     def connect():
-        db = sqlite3.connect(place[1], LONGEST)
+        db = sqlite3.connect(place[1], timeout=LONGEST)
         db.set_progress_handler(failing.is_set, 1)
         return db
 

@@ -20,7 +20,8 @@ MOST_LATE = 2  # connections that wait for an attempt
 
 class Call:
     def __init__(self) -> None:
-        self.began = now()
+        self.began = math.inf
+        self.has_served = False
         self.task: Any = None  # under asyncio
         self.error: Exception | None = None
         self.awaited = self.wanted = True
@@ -71,18 +72,19 @@ class ConnectCalls:
         """Returns a connection, SQLITE, the error of `connect`, or None if nothing came in time.
         What it raises comes from elsewhere, such as a signal handler."""
         call, end = Call(), now() + limit
-        started = False
         try:
             while True:
                 with suppress(IndexError):
                     return self.arrived.pop()
                 if call.error or now() >= end or give_up():
                     return call.error
-                if not started and now() >= self.next_call_at():
-                    started, call.began = True, now()
+                if call.has_served:  # another attempt
+                    call = Call()
+                if call.began == math.inf and now() >= self.next_call_at():
+                    call.began = now()
                     call.task = self.runtime.spawn(partial(self.run, call))
                 await self.runtime.sleep(min(end - now(), 0.25), self.sleepers,
-                                         lambda: self.arrived or call.error)
+                                         lambda: self.arrived or call.error or call.has_served)
         except BaseException:
             call.cancel()
             raise
@@ -105,6 +107,7 @@ class ConnectCalls:
                 db.close()
                 db = SQLITE
             await self.offer(call, db)
+            call.has_served = True
         except Exception as error:
             call.error = error
         finally:

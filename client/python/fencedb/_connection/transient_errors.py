@@ -129,11 +129,6 @@ def is_transient(error: BaseException) -> bool:
     return is_contention(error) or sqlstate(driver_error(error)) in ("25006", "53300")
 
 
-def is_misconfigured(error: BaseException | None) -> bool:
-    """ZF012, transient after a good start: policy quorum may lack a standby for a while."""
-    return isinstance(error, SetupError) and error.code == "ZF012"
-
-
 def has_transient_cause(error: BaseException | None) -> bool:
     """An ORM may have wrapped the driver's error in one of its own."""
     seen = []

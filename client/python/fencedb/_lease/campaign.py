@@ -183,8 +183,7 @@ class Campaign:
 
     def log_waiting(self, failure: Exception | None) -> None:
         is_standby = self.candidate.lease.standing and not self.answer.get("failover")
-        fields: dict[str, object] = {"label": self.session.label, "namespace": self.name[0],
-                                     "key": self.name[1]}
+        fields = {"label": self.session.label, "namespace": self.name[0], "key": self.name[1]}
         log_event(logging.INFO if is_standby else logging.WARNING, "waiting", fields,
                   "waiting for %s: %s", describe(*self.name), self.obstacle(failure))
 
