@@ -65,7 +65,8 @@ class Hosts:
         common["target_session_attrs"] = settings.get("target_session_attrs") or "read-write"
         return [common | dict(zip(lists, address)) for address in zip(*lists.values())]
 
-    async def try_each(self, hosts: list[Options], call: Callable[[Options], Awaitable[Any]]) -> Any:
+    async def try_each(self, hosts: list[Options],
+                       call: Callable[[Options], Awaitable[Any]]) -> Any:
         """Returns the first connection, or raises the failures of all hosts as one."""
         if len(hosts) == 1:
             return await call(hosts[0])

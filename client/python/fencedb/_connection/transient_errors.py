@@ -19,7 +19,7 @@ REFUSED_LOGIN = re.compile(
     "authentication failed|pg_hba.conf|not permitted to log in"
     '|(role|database) ".*" (does not exist|is not currently accepting)'
     "|permission denied (for database|to set)|invalid command-line argument|requires a value"
-    '|(configuration|value for|range for|FATAL: +) parameter "'
+    '|(configuration|value for|range for|FATAL: *) parameter "'
     # PgBouncer's
     "|no such (user|database)|login rejected|: +not allowed|SSL required|unsupported startup"
     # libpq's own
