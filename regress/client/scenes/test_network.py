@@ -69,7 +69,8 @@ def test_the_error_names_a_pgxpool_of_one(stage, monkeypatch):
     monkeypatch.setenv("MOST_CONNECTIONS", "1")
     a = stage.actor()
     a.send("lead k")
-    assert "pool_max_conns" in wait_until(lambda: re.search("cannot use the database.*\n", a.said()))[0]
+    outage = wait_until(lambda: re.search("cannot use the database.*\n", a.said()))
+    assert "pool_max_conns" in outage[0]
 
 
 @ON_POSTGRESQL
