@@ -104,6 +104,7 @@ def test_on_a_server_that_was_not_upgraded(client, place_server, start, version)
         play(stage, NEED_STEPS)
 
 
+@pytest.mark.expects_in_log("there is no transaction in progress")  # pgpool-II has rolled back
 @pytest.mark.parametrize("version", [None, "0.3.0"])
 @plays("postgresql", "sql")
 def test_behind_a_router(client, router, start, version):
