@@ -202,21 +202,39 @@ asyncio.run(main())""")
     assert program.process.wait(LONGEST) == -signal.SIGTERM
 
 
+@pytest.fixture(name="from_guide")
+def save_program_of_guide(place, start, tmp_path):
+    def save(old, new, app):
+        """Returns a function that starts the program in which `old` stands."""
+        page = (transcript.TOP / "docs/guide/python.md").read_text(encoding="utf-8")
+        text, = (body for _, body in transcript.BLOCK.findall(page) if old in body)
+        (tmp_path / "leader.py").write_text(text.replace(old, new))
+        (tmp_path / "app.py").write_text(app)
+        variables = {"PGDATABASE" if name == "dbname" else f"PG{name.upper()}": value
+                     for name, value in psycopg.conninfo.conninfo_to_dict(place[1]).items()}
+        return lambda: start(sys.executable, tmp_path / "leader.py",
+                             environment=PACKAGE | variables)
+    return save
+
+
 @pytest.mark.parametrize("engine", ["postgresql"])
-def test_the_server_of_the_guide_hands_over_and_exits(place, database, start, tmp_path):
-    page = (transcript.TOP / "docs/guide/python.md").read_text(encoding="utf-8")
-    text, = (body for _, body in transcript.BLOCK.findall(page) if body.startswith("# leader.py"))
-    (tmp_path / "leader.py").write_text(text.replace("8000", "0"))
-    (tmp_path / "app.py").write_text("serve = print\n"
-                                     "async def work(owner):\n"
-                                     "    print('leading', owner.epoch, flush=True)\n"
-                                     "    await owner.wait_for_loss()\n")
-    variables = {"PGDATABASE" if name == "dbname" else f"PG{name.upper()}": value
-                 for name, value in psycopg.conninfo.conninfo_to_dict(place[1]).items()}
+def test_the_leader_of_the_guide_exits_although_its_thread_pool_is_stuck(from_guide):
+    program = from_guide('max_stall="5m"', "lease=1, max_stall=1", """
+import concurrent.futures, time
+pool = concurrent.futures.ThreadPoolExecutor()
+def work_in_threads(owner):
+    pool.submit(time.sleep, 600).result()""")()
+    assert program.process.wait(LONGEST) == 1
+    assert "the work is stuck" in program.said() and "in work_in_threads" in program.said()
 
-    def server():
-        return start(sys.executable, tmp_path / "leader.py", environment=PACKAGE | variables)
 
+@pytest.mark.parametrize("engine", ["postgresql"])
+def test_the_server_of_the_guide_hands_over_and_exits(database, from_guide):
+    server = from_guide("8000", "0", """
+serve = print
+async def work(owner):
+    print('leading', owner.epoch, flush=True)
+    await owner.wait_for_loss()""")
     (first := server()).wait_until_it_says("leading 1")
     second = server()
     wait_until(lambda: len(database.rows("SELECT 1 FROM fence_candidates")) == 2)

@@ -30,6 +30,7 @@ APP = """
 import asyncio, fencedb, psycopg
 async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None: pass
 async def work(leader: fencedb.AsyncOwner[psycopg.AsyncConnection]) -> None: pass
+def work_in_threads(leader: fencedb.Owner[psycopg.Connection]) -> None: pass
 """
 
 
