@@ -13,7 +13,7 @@ from typing import Any, Awaitable, Callable, overload
 from ._arguments import Duration, Key
 from ._async_owner import AsyncOwner
 from ._clock import now
-from ._connection.transient_errors import has_transient_cause
+from ._connection.transient_errors import has_transient_cause, is_of_database
 from ._errors import Conflict, ConnectionLost, Refused, UnknownOutcome
 from ._lease.campaign import acquire
 from ._lease.session_state import SessionState
@@ -41,8 +41,12 @@ async def is_survivable(ownership: Ownership, error: Exception) -> bool:
     if isinstance(error, (Refused, Conflict, ConnectionLost, UnknownOutcome)) or (
             has_transient_cause(error)):
         return True
-    # A refusal can hide in any error, and so can an outage.
-    return ownership.lease.state is not State.RELEASED and await ownership.probe() is not None
+    if ownership.lease.state is State.RELEASED:
+        return False
+    answer = await ownership.probe()  # a refusal can hide in any error, and so can an outage
+    if answer and not is_of_database(answer):
+        raise answer
+    return answer is not None
 
 
 def is_news(lease: Lease, error: Exception) -> bool:
