@@ -4,7 +4,7 @@ import sys
 
 import pytest
 from client.python.either import PACKAGE, leases, stored
-from program import LONGEST
+from program import LONGEST, wait_until
 
 pytestmark = [pytest.mark.newest, pytest.mark.parametrize("engine", ["postgresql"])]
 
@@ -26,13 +26,23 @@ def run_patched(place, bank, start):
 
 
 def test_a_leader_renews_while_its_statement_runs(run, database):
+    def has_renewed():
+        left.extend(database.rows("SELECT remaining_ms FROM fence_leases"))
+        return left[-1] > min(left)
+
+    left = []
+    database.rows("SELECT pg_advisory_lock(7)")
     program = run("""
 def work(owner):
     with owner.transaction() as db:
-        db.execute("INSERT INTO account SELECT 7, 100 FROM pg_sleep(3.5)")
+        say("ready")
+        db.execute("INSERT INTO account SELECT 7, 100 FROM pg_advisory_xact_lock(7)")
     return owner.epoch
-say("returned", gevent.spawn(fencedb.lead, connect, "bank", 7, work, lease=3).get())""")
-    assert (program.process.wait(LONGEST), program.said()) == (0, "returned 1\n")
+say("returned", gevent.spawn(fencedb.lead, connect, "bank", 7, work, lease=10).get())""")
+    program.wait_until_it_says("ready")
+    wait_until(has_renewed)
+    database.rows("SELECT pg_advisory_unlock(7)")
+    assert (program.process.wait(LONGEST), program.said()) == (0, "ready\nreturned 1\n")
     assert (leases(database), stored(database)[0]) == ([], [(100,)])
 
 
@@ -84,7 +94,7 @@ say(any(one.dead for one in others))"""
     ids=["in the hub", "in the work", "in another greenlet", "SIGINT in another greenlet"])
 def test_a_signal_ends_the_leader_and_no_other_greenlet(run, database, work, sent):
     program = run(SIGNALLED.format(work=work))
-    program.wait_until_it_says("ready")
+    program.wait_until_it_says("ready\n")
     program.process.send_signal(sent)
     end = "returned None" if sent == signal.SIGTERM else "interrupted"
     assert (program.process.wait(LONGEST), program.said()) == (0, f"ready\n{end}\nFalse\n")

@@ -5,7 +5,7 @@ import pytest
 from client.python.either import leases, stored
 from program import LONGEST, wait_until
 
-pytestmark = [pytest.mark.with_newest, pytest.mark.parametrize("engine", ["postgresql"])]
+pytestmark = pytest.mark.parametrize("engine", ["postgresql"])
 
 TERM, INT = signal.SIGTERM, signal.SIGINT
 ENDS = {TERM: (0, "returned None\n"), INT: (-INT, "KeyboardInterrupt\n")}
@@ -17,7 +17,7 @@ async def hang():
     while True:  # Python misses a signal that comes just before a sleep, until that ends
         await asyncio.sleep(0.01)
 async def work(owner):
-    say("term", owner.epoch)
+    say("a new term")
 {body}
 say("returned", asyncio.run(
     fencedb.lead_async(connect_async, "bank", 7, work, retry=True, {options})))"""
@@ -34,7 +34,7 @@ def leader(awaits, body, options="", linger=600):
 def assert_ends(program, database, sent):
     status, last_words = ENDS[sent]
     assert program.process.wait(LONGEST) == status and program.said().endswith(last_words)
-    assert "term 2" not in program.said() and leases(database) == []
+    assert program.said().count("a new term") == 1 and leases(database) == []
 
 
 def waits_in_the_database(database):
@@ -49,6 +49,7 @@ EXECUTEMANY = """
     await hang()"""
 
 
+@pytest.mark.with_newest
 @pytest.mark.parametrize("awaits", [False, True])
 @pytest.mark.parametrize("sent", [TERM, INT])
 def test_a_signal_in_executemany(run, database, awaits, sent):
@@ -121,4 +122,4 @@ def test_a_duplicate_of_sigterm_spares_the_clean_up_and_work_may_still_return(ru
 def test_stuck_work_that_replaces_its_interruption_ends_the_leader(run):
     program = run(leader(False, REPLACES, "lease=1, max_stall=1"))
     assert program.process.wait(LONGEST) == 1
-    assert "Refused" in program.said().splitlines()[-1] and "term 2" not in program.said()
+    assert "Refused" in program.said().splitlines()[-1] and program.said().count("a new term") == 1
