@@ -5,22 +5,18 @@ import asyncio
 import gc
 import math
 import threading
-import weakref
 from typing import Any, Callable
 
 from ._clock import now
 from ._logger import warn
-from ._runtime import Runtime, never, wake
+from ._runtime import Runtime, wake
 from ._signals import LINGER, Interrupter
+
+REASON = "SIGTERM ends the leader"  # the message of its cancellation
 
 
 class Terminated(SystemExit):
     """Interrupts the work on SIGTERM, as KeyboardInterrupt does on SIGINT."""
-
-
-class Reason(str):
-    """Travels in a signal's exception. Once it has been collected, nothing handles that any more.
-    No other test works for a greenlet or a task that is suspended in its clean-up."""
 
 
 class StepDown:
@@ -30,7 +26,6 @@ class StepDown:
         self.what, self.interrupter = what, interrupter
         self.kind: type[BaseException] | None = None  # of the exception that the signal asks for
         self.sent_at = -math.inf
-        self.reason: Callable[[], object] = never
         self.ended = False  # the leader is releasing its key, which nothing must interrupt
         self.ending = threading.Lock()  # so that no signal is sent after the handler is gone
         self.sleepers: list[Callable[[], object]] = []
@@ -54,12 +49,16 @@ class StepDown:
 
     def interrupt(self) -> None:
         if self.kind and not self.ended:
-            self.reason = weakref.ref(reason := Reason("a signal"))
-            self.throw(self.kind(), reason)
+            raise self.kind
 
-    def throw(self, error: BaseException, reason: Reason) -> None:
-        vars(error)["_fence_reason"] = reason
-        raise error
+    def is_sent(self, one: object) -> bool:
+        return type(one) is self.kind
+
+    def is_dropped(self) -> bool:
+        """Whether the signal's exception is gone, so that nothing can be handling it. No other test
+        works for a greenlet or a task that is suspended in its clean-up."""
+        gc.collect()  # an exception and its traceback are a cycle
+        return not any(map(self.is_sent, gc.get_objects()))
 
     def cause(self) -> BaseException | None:
         """What the leader ends with, once it has been told to."""
@@ -77,11 +76,11 @@ class StepDown:
     async def watch(self, runtime: Runtime) -> None:
         """Interrupts work again that has dropped the exception and goes on."""
         while not self.ended:
-            if is_late := bool(self.kind and now() >= self.sent_at + LINGER):
-                gc.collect()  # an exception and its traceback are a cycle
+            is_late = self.kind and now() >= self.sent_at + LINGER
+            if is_late and self.is_dropped():
                 with self.ending:
-                    is_sent = not self.ended and not self.reason() and self.send_again()
-                if is_sent:
+                    has_sent = not self.ended and self.send_again()
+                if has_sent:
                     warn("%s goes on after a signal, so it is interrupted again; let its work pass"
                          " the exception on, and clean up in a finally block", self.what)
             await runtime.sleep(LINGER if is_late else 1, self.sleepers, lambda: self.ended)
@@ -105,8 +104,12 @@ class AsyncStepDown(StepDown):
         self.send()
         return True
 
-    def throw(self, error: BaseException, reason: Reason) -> None:
-        self.task.cancel(reason)
+    def interrupt(self) -> None:
+        if not self.ended:
+            self.task.cancel(REASON)
+
+    def is_sent(self, one: object) -> bool:
+        return type(one) is asyncio.CancelledError and one.args == (REASON,)
 
     def cause(self) -> BaseException | None:
         asked = self.kind or self.cancellations() > self.earlier_cancellations
