@@ -12,10 +12,10 @@ ENDS = {TERM: (0, "returned None\n"), INT: (-INT, "KeyboardInterrupt\n")}
 LEADER = """
 import contextlib
 fencedb._step_down.LINGER = {linger}
-async def hang():
+async def hang(pause=0.01):
     say("hangs")
     while True:  # Python misses a signal that comes just before a sleep, until that ends
-        await asyncio.sleep(0.01)
+        await asyncio.sleep(pause)
 async def work(owner):
     say("a new term")
 {body}
@@ -88,7 +88,7 @@ def test_no_term_follows_a_signal(run, database, body, awaits, sent, options):
 
 GOES_ON = """
     try:
-        await hang()
+        await hang(0)  # a task that is ready to run keeps the message of its cancellation
     except BaseException:
         await asyncio.sleep(1.5)  # the watch comes by meanwhile
         await owner.append("cleaned up")
