@@ -88,7 +88,7 @@ func (s *Session) try(a *attempt, notBefore time.Time) {
 		err = s.inspect(found)
 	}
 	if err == nil {
-		s.late.settle()
+		s.late.settle(s.deadline)
 		s.outage.mu.Lock()
 		s.outage.host = found.host
 		s.outage.mu.Unlock()

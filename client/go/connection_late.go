@@ -36,8 +36,7 @@ func (s *Session) dial(ctx context.Context) (*sql.Conn, error) {
 	case one := <-result:
 		return one.conn, s.notConnected(ctx, one.err)
 	case conn := <-s.late.arrivals:
-		stop()
-		go s.awaitLate(result, stop, time.Time{})
+		go s.awaitLate(result, stop, time.Time{}) // a session needs a second connection
 		return conn, nil
 	case <-ctx.Done():
 		go s.awaitLate(result, stop, began)
@@ -51,7 +50,7 @@ func (s *Session) awaitLate(result <-chan dialed, stop context.CancelFunc, began
 	// A call that hangs in the pool's last place would keep out one that could succeed.
 	full := pool.MaxOpenConnections > 0 && pool.OpenConnections >= pool.MaxOpenConnections
 	l.mu.Lock()
-	goesOn := l.stop == nil && !full && !began.IsZero()
+	goesOn := l.stop == nil && !full
 	if l.pending++; goesOn {
 		l.stop = stop
 	}
@@ -81,12 +80,13 @@ func (s *Session) awaitLate(result <-chan dialed, stop context.CancelFunc, began
 	}
 }
 
-// settle is called when the primary has been found, so that no call need go on or wait.
-func (l *lateDials) settle() {
+// settle is called when the primary has been found. The call that goes on may be about to connect,
+// so it gets that much more time.
+func (l *lateDials) settle(grace time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.latest = (time.Time{}); l.stop != nil {
-		l.stop()
+		time.AfterFunc(grace, l.stop)
 	}
 }
 

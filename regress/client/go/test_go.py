@@ -68,7 +68,8 @@ def test_api(run_tests, libraries, driver):
 @pytest.mark.parametrize("engine", ["postgresql"])
 def test_attempts_to_connect_that_hang(run_tests, monkeypatch):
     monkeypatch.setenv("LONG", "1")
-    assert "--- PASS" in run_tests(api_tests("debian"), "pq", "-test.run=TestAttemptsThatHang")
+    said = run_tests(api_tests("debian"), "pq", "-test.run=OneAttempt|AttemptsThatHang")
+    assert said.count("--- PASS") == 2
 
 
 @pytest.mark.parametrize("engine", ["postgresql"])
@@ -112,6 +113,22 @@ def test_a_poolers_refusal_is_final_and_its_outage_is_logged_once(place, databas
         pooler.start()
 
         assert (order.answer(), actor.said().count("will try again")) == ("ran", 1)
+
+
+@pytest.mark.parametrize("engine", ["postgresql"])
+def test_a_transaction_takes_two_round_trips_more_than_a_bare_one(place, database, start):
+    def trips_of_a_write():
+        before = proxy("trips")
+        assert actor.ask("write k note") == "ok"
+        return proxy("trips") - before
+
+    stage = Stage("go", place, database, start)
+    port, proxy = stage.proxy()
+    actor = stage.actor(lease=600000, port=port)
+    assert actor.ask("acquire k 0") == "1"
+
+    # pgx describes a new statement first, and checks a connection that was idle for a second.
+    assert min(trips_of_a_write() for _ in range(10)) == 5
 
 
 @pytest.fixture(name="build_leader", scope="module")

@@ -1,6 +1,4 @@
 """The Go client behind a silent host and a pooler, and under a role that its login sets."""
-import time
-
 import pytest
 import readme_leader
 import transcript
@@ -31,7 +29,8 @@ def leader_on_pgx_4(text, folder):
 
 @ON_POSTGRESQL
 @pytest.mark.parametrize("pgx, timeout", [
-    (5, "2"), (4, ""), pytest.param(5, "7", marks=pytest.mark.long, id="past the deadline")])
+    (5, "2"), pytest.param(4, "", marks=pytest.mark.long),
+    pytest.param(5, "6", marks=pytest.mark.long, id="past the deadline")])
 def test_the_leader_of_the_guide_passes_a_silent_host(pgx, timeout, place_server, database, start,
                                                       tmp_path):
     def ticks():
@@ -50,9 +49,8 @@ def test_the_leader_of_the_guide_passes_a_silent_host(pgx, timeout, place_server
             "PGSSLMODE": "prefer" if pgx == 5 else "disable"})
         wait_until(ticks)
         first.drop()
-        before, began = ticks(), time.monotonic()
+        before = ticks()
         wait_until(lambda: ticks() > before + 1)  # one may have been on its way
-        print(f"it resumed after {time.monotonic() - began:.1f} s")
         leader.kill()
 
 

@@ -62,6 +62,12 @@ func needsPostgreSQL(t *testing.T) {
 	}
 }
 
+func needsTime(t *testing.T) {
+	if needsPostgreSQL(t); os.Getenv("LONG") == "" {
+		t.Skip("it waits for several deadlines")
+	}
+}
+
 func (s scene) leadOnce() {
 	limited, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -89,7 +95,7 @@ func TestALateConnectionServesTheNextAttempt(t *testing.T) {
 }
 
 func TestOnlyOneAttemptOutlastsItsDeadlineAndOnlyUntilAnotherSucceeds(t *testing.T) {
-	needsPostgreSQL(t)
+	needsTime(t)
 	var calls atomic.Int32
 	var ended [2]atomic.Int32 // the number of calls by then
 	s, _ := behind(t, func(ctx context.Context) error {
@@ -105,9 +111,7 @@ func TestOnlyOneAttemptOutlastsItsDeadlineAndOnlyUntilAnotherSucceeds(t *testing
 }
 
 func TestAttemptsThatHangAreSpacedButNotCapped(t *testing.T) {
-	if needsPostgreSQL(t); os.Getenv("LONG") == "" {
-		t.Skip("it takes half a minute")
-	}
+	needsTime(t)
 	began, never := make(chan time.Time, 100), make(chan struct{})
 	s, _ := behind(t, func(context.Context) error {
 		if began <- time.Now(); len(began) <= 4 {
