@@ -5,8 +5,8 @@ import (
 	"errors"
 )
 
-// Release stops renewing and gives the key up. Call it after a loss too. After an error, the session
-// keeps trying until Close: for as long as the error is transient, or the lease may still run.
+// Release stops renewing and gives the key up. Call it after a loss too. After an error, the
+// session keeps trying until Close: while the error is transient, or the lease may still run.
 //
 // If the last transaction that was given to Assert is still open, the release becomes a part of
 // that transaction, so that it can still commit. Close the transaction's Rows first.

@@ -25,7 +25,8 @@ func quoted(text string) string { return `"` + escaped(inQuotes.Replace(text)) +
 
 // EventLogger receives a session's log events. A *slog.Logger is one. The fields are names and
 // values in turn. They always have "event" and "label"; docs/operations/monitoring.md lists the
-// rest. The methods must be safe for concurrent use and return soon, because renewals wait for them.
+// rest. The methods must be safe for concurrent use and return soon, because renewals wait for
+// them.
 type EventLogger interface {
 	// Info gets the events of normal operation.
 	Info(message string, fields ...any)
