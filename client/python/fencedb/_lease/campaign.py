@@ -298,7 +298,7 @@ class Campaign:
             detail.pop(name, None)
         if not self.locked:
             with ignoring_database_errors():
-                (detail["stored_epoch"], detail["stored_writer"]), = await self.pool.call(
-                    sql.RECORD, self.name)
+                if record := first(await self.pool.call(sql.RECORD, self.name)):
+                    detail["stored_epoch"], detail["stored_writer"] = record
         return Contended(f"ZF016 contended: cannot acquire {describe(namespace, key)}:"
                          f" {escape(obstacle)}", "ZF016", detail)
