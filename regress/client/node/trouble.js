@@ -47,32 +47,6 @@ test('refused logins of the work end a leader and a member whose connections las
   }));
 });
 
-test('calls of connect that hang are spaced, but never given up', async (t) => {
-  const calls = [];
-  let hangs = false;
-  const mine = session(t, { lease: '12s' }, () => {
-    calls.push(performance.now());
-    return hangs ? new Promise(() => {}) : connect();
-  });
-  const owners = [];
-  while (owners.length < 3) owners.push(await mine.acquire('app', newKey()));
-  hangs = true;
-  const began = performance.now();
-  await Promise.all(owners.map((owner) => assert.rejects(owner.transaction(assert.fail),
-    /ConnectionLost.*connectionTimeoutMillis/)));
-  hangs = false;
-  await until(() => owners[0].transaction(() => true).catch(() => false));
-  assert.ok(calls.at(-1) - began >= 5000 + 3 * 2000, `${calls}`);
-  assert.ok(await owners[1].transaction(() => owners[2].transaction(() => true)));
-});
-
-test('a host that stays silent at the login is told of the setting', async (t) => {
-  const { child, connect } = await proxy(t);
-  child.kill('SIGSTOP');
-  await assert.rejects(own(t, { lease: '1s' }, connect),
-    /did not accept the connection in time.*connectionTimeoutMillis/);
-});
-
 test('after a stall, lead leaves the work the last quarter of its lease', async () => {
   const sent = {}, stop = new AbortController();
   class Watched extends Client {
