@@ -95,5 +95,5 @@ func (l *lateDials) settle(grace time.Duration) {
 func (l *lateDials) holdBack() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return time.Since(l.latest) < dialSpacing(l.pending)
+	return time.Since(l.latest) < hangingConnectPause(l.pending)
 }

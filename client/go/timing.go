@@ -39,8 +39,8 @@ func connectPause(previous time.Duration) time.Duration {
 // refusalLimit is how long a session outlasts logins that are all refused.
 func refusalLimit(lease time.Duration) time.Duration { return 10 * lease }
 
-// dialSpacing is the least time between attempts to connect while so many hang.
-func dialSpacing(hanging int) time.Duration {
+// hangingConnectPause is the least time between attempts to connect while so many hang.
+func hangingConnectPause(hanging int) time.Duration {
 	if hanging < 3 {
 		return 0
 	}

@@ -533,7 +533,8 @@ export class Owner<Db = any> {
    * @throws {ConnectionLost} if the connection broke and nothing was stored.
    * @throws {UnknownOutcome} if the commit got no reply.
    * @throws {FenceError} if `work` ignored an error, or ended the transaction itself. An ORM does
-   *   that if it runs its own transaction on `db`.
+   *   that if it runs its own transaction on `db`. After a COMMIT by `work`, this is the error even
+   *   if the connection then breaks.
    */
   transaction<T>(work: (db: Db) => T | PromiseLike<T>): Promise<T>;
 

@@ -28,7 +28,7 @@ module.exports = {
   /** @type {Timer} For how long refused logins are outlasted. */
   refusalLimit: (lease) => 10 * lease,
   /** @type {(calls: number) => number} While so many calls of `connect` hang. */
-  hangingPause: (calls) => calls < 3 ? 0 : 2000 * calls,
+  hangingConnectPause: (calls) => calls < 3 ? 0 : 2000 * calls,
   /** @type {(previous: number) => number} Both count from the start of the outage. */
   nextReminder: (previous) => Math.min(Math.max(3 * previous, 10_000), previous + 3_600_000),
 };

@@ -3,7 +3,7 @@
 // their failures mean.
 const { now, pause } = require('../clock');
 const { ConnectionLost } = require('../errors');
-const { connectPause, hangingPause } = require('../timing');
+const { connectPause, hangingConnectPause } = require('../timing');
 const { isBreak, isBusy, isRefusedLogin, lost } = require('./transient_errors');
 
 class Dialer {
@@ -31,7 +31,7 @@ class Dialer {
    */
   obstacle() {
     // This pause can be longer than any deadline, so nothing waits for it.
-    if (now() < this.#hungAt + hangingPause(this.#hanging.size)) {
+    if (now() < this.#hungAt + hangingConnectPause(this.#hanging.size)) {
       throw lost({ message: `${this.#hanging.size} calls of connect have not returned; give it a`
         + " timeout, such as pg's connectionTimeoutMillis. If it uses a pool, the pool may be"
         + ' full' });

@@ -16,12 +16,12 @@ DRIVERS = pytest.mark.parametrize("client", ["go", "go_pgx4", "go_pq"])
 
 
 def leader_on_pgx_4(text, folder):
-    opening, = (body for _, body in transcript.BLOCK.findall(GUIDE.read_text())
-                if "DialFunc" in body)
+    checklist = (variant.TOP / "docs/operations/production.md").read_text()
+    opening, = (body for _, body in transcript.BLOCK.findall(checklist) if "DialFunc" in body)
     (folder / "main.go").write_text(text.replace(
         '_ "github.com/jackc/pgx/v5/stdlib"',
         '"net"; "github.com/jackc/pgx/v4"; "github.com/jackc/pgx/v4/stdlib"').replace(
-        'db, err := sql.Open("pgx", "")', opening))
+        'sql.Open("pgx", "")', f'func(url string) (*sql.DB, error) {{\n{opening}}}("")'))
     with variant.locked("go"):
         go("build", "-o", folder / "app", folder / "main.go")
     return folder / "app"
