@@ -8,11 +8,14 @@ import variant
 from client.python.either import fencedb
 from commands import succeed
 from go_programs import go
-from timing_vectors import BATCH, FIXED, FORMULAS, LEASES, PAUSES
+from timing_vectors import BATCH, FIXED, FORMULAS, HANGING, LEASES, PAUSES, REMINDERS
 
-# A name, its argument if it is a function, and its value. The first pause follows one of 0.
+# A name, its argument if it is a function, and its value. A series begins after 0. An argument is
+# in milliseconds, or it is a count, which is text here.
 TIMERS = [*((name, None, ms) for name, ms in FIXED.items()),
           *(("connect_pause", *pair) for pair in zip([0, *PAUSES], PAUSES)),
+          *(("next_reminder", *pair) for pair in zip([0, *REMINDERS], REMINDERS)),
+          *(("hanging_connect_pause", str(count), ms) for count, ms in enumerate(HANGING)),
           *((name, *pair) for name in FORMULAS for pair in zip(LEASES, FORMULAS[name]))]
 CLIENT = variant.TOP / "client"
 
@@ -21,12 +24,16 @@ def camel(name):
     return re.sub("_(.)", lambda found: found[1].upper(), name)
 
 
+def typed(argument, duration):
+    return argument if isinstance(argument, str) else duration.format(argument)
+
+
 # Each of these returns the size of a batch, and then the milliseconds of each timer.
 def python(timers, _):
     timing = importlib.import_module(f"{fencedb.__name__}._timing")
-    return [timing.RENEWAL_BATCH, *(
-        1000 * (getattr(timing, name.upper()) if ms is None else getattr(timing, name)(ms / 1000))
-        for name, ms in timers)]
+    values = [name.upper() if ms is None else f"{name}({typed(ms, '{} / 1000')})"
+              for name, ms in timers]
+    return [timing.RENEWAL_BATCH, *(1000 * eval(value, vars(timing)) for value in values)]
 
 
 def node(timers, _):
@@ -37,7 +44,7 @@ def node(timers, _):
 
 
 def golang(timers, folder):
-    values = [camel(name) + ("" if ms is None else f"({ms} * time.Millisecond)")
+    values = [camel(name) + ("" if ms is None else f"({typed(ms, '{} * time.Millisecond')})")
               for name, ms in timers]
     source = (CLIENT / "go/timing.go").read_text().replace("package fencedb", "package main")
     lines = "".join(f"println({value}.Milliseconds())\n" for value in values)
@@ -58,7 +65,8 @@ def cpp(timers, folder):
 
 @pytest.mark.parametrize("client, lacks", [
     (python, []), (node, []), (golang, []),
-    (cpp, ["connect_pause", "commit_deadline", "term_interval", "fleet_interval"])])
+    (cpp, ["connect_pause", "hanging_connect_pause", "commit_deadline", "term_interval",
+           "fleet_interval"])])
 def test_the_vectors(client, lacks, tmp_path):
     expected = {(name, argument): ms for name, argument, ms in TIMERS if name not in lacks}
     batch, *values = client(list(expected), tmp_path)

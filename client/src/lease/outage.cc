@@ -37,7 +37,7 @@ std::optional<OutageEvent> Outage::note_failure(Task task, const std::exception&
   last_retry_ = last_retry_.value_or(time);
   if (!began_) {
     began_ = time;
-    reminder_ = first_outage_reminder;
+    reminder_ = next_reminder(Duration(0));
     kinds_ = {kind};
     const std::string line =
         escaped(label_) + " cannot use " + database_at(host) + ", and will try again: " + why;
@@ -49,7 +49,7 @@ std::optional<OutageEvent> Outage::note_failure(Task task, const std::exception&
     return std::nullopt;
   }
   while (reminder_ <= lasted) {
-    reminder_ = next_outage_reminder(reminder_);
+    reminder_ = next_reminder(reminder_);
   }
   const std::string line = escaped(label_) + " still cannot use " + database_at(host) + " after " +
                            in_seconds(lasted) + ": " + why;

@@ -29,10 +29,9 @@ constexpr Duration call_deadline(Duration lease) {
 // restart.
 constexpr Duration refusal_limit(Duration lease) { return lease * 10; }
 
-// These two count from the start of an outage.
-constexpr Duration first_outage_reminder{10000};
-constexpr Duration next_outage_reminder(Duration last) {
-  return std::min<Duration>(last * 3, last + std::chrono::hours(1));
+// Both count from the start of an outage.
+constexpr Duration next_reminder(Duration previous) {
+  return std::clamp<Duration>(previous * 3, Duration(10000), previous + std::chrono::hours(1));
 }
 
 }  // namespace client

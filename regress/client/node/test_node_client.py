@@ -153,3 +153,18 @@ def test_types(tmp_path):
 def test_eslint():
     assert node(MODULES / ".bin/eslint", "--config", HERE / "eslint.config.js", "--max-warnings=0",
                 *sources.files(".js", ".mjs")) == (0, "")
+
+
+@pytest.mark.parametrize("engine, program", [
+    ("postgresql", "early_ends"), ("sql", "early_ends"), ("postgresql", "tracing")])
+@pytest.mark.expects_in_log("fence terminated process")
+def test_transactions_under_a_tracer_and_ended_early(place, database, program):
+    address = conninfo_to_dict(place[1])
+    with Pooler(place.server, connections=2) as pooler:
+        passes(database, {**place.server.variables(), "PGUSER": address["user"],
+                          "PGDATABASE": address["dbname"], "POOLER": str(pooler.folder)}, [program])
+
+
+@pytest.mark.parametrize("engine", ["sqlite"])
+def test_a_transaction_whose_file_is_closed(place, database):
+    passes(database, {"SQLITE_FILE": place[1]}, ["early_close"])
