@@ -144,7 +144,12 @@ bool Campaign::outlasts(const Error& error) {
     return error.passing() || answered_ || (is_leader() && session_->knows_leader(ns_, key_));
   }
   refused_since_ = refused_since_.value_or(now());
-  return now() < *refused_since_ + refusal_limit(session_->options.lease);
+  if (now() < *refused_since_ + refusal_limit(session_->options.lease)) {
+    return true;
+  }
+  session_->log(escaped(session_->options.label) +
+                " is giving up, because logins have been refused for ten leases");
+  return false;
 }
 
 bool Campaign::is_leader() const {

@@ -181,7 +181,8 @@ def test_logins_that_are_refused_for_ten_leases_end_the_calls(stage):
 
     wait_until(lambda: any(call.reply() for call in calls))
     assert time.monotonic() - began >= 6
-    assert all("password" in wait_until(call.reply) for call in calls)
+    assert all("password" in " ".join(wait_until(call.reply)) for call in calls)
+    assert all("refused for ten leases" in actor.said() for actor in stage.actors)
 
 
 @ON_POSTGRESQL
