@@ -183,7 +183,7 @@ func (s *Session) checkConnection() checked {
 	check := func(ctx context.Context) (server, error) {
 		conn, err := s.dial(ctx)
 		if isReadOnly(err) { // found by target_session_attrs
-			return server{}, errReadOnly
+			return server{}, s.onlyStandbys(err)
 		} else if err != nil {
 			return server{}, err
 		}
@@ -200,6 +200,14 @@ func (s *Session) checkConnection() checked {
 		err = errNoneFree
 	}
 	return checked{found, err, taken.Load()}
+}
+
+// onlyStandbys keeps the driver's words, which say why the other hosts have failed.
+func (s *Session) onlyStandbys(err error) error {
+	if isBroken(err) && isClosed(s.connected) {
+		return asConnectionLost(err)
+	}
+	return inWords(errReadOnly, ": %s", without("", err))
 }
 
 // server is what a connection leads to.

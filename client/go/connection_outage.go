@@ -121,3 +121,11 @@ func (s *Session) outlasts(err error, started bool) bool {
 	return isTransient(err) ||
 		started && err != errClosed && !isPoolClosed(err) && !errors.As(err, &resized)
 }
+
+// givingUp completes an error that was not outlasted.
+func givingUp(err error) error {
+	if errors.Is(err, errRefusedLogin) {
+		return fmt.Errorf("%w; giving up, because logins have been refused for ten leases", err)
+	}
+	return err
+}

@@ -57,6 +57,8 @@ var (
 	badCertificate = regexp.MustCompile(`^x509: |^tls: .*certificate`)
 	// pgx has only these words for a host that target_session_attrs rules out.
 	notPrimary = regexp.MustCompile(`^(read only connection|server is in standby mode)$`)
+	// pgx 5 begins the error of each address with that address and its host's name.
+	ofAddress  = regexp.MustCompile(`^([^(\n]*(?::|\.s\.PGSQL\.)[0-9]+) \(`)
 	lockedFile = regexp.MustCompile(`database (table |schema )?is locked`)
 	noTLS      = regexp.MustCompile(`server refused TLS|SSL is not enabled on the server`)
 )
@@ -130,20 +132,29 @@ func isPoolClosed(err error) bool {
 // isRejected tells whether a server or a certificate has failed in a way that waiting does not
 // repair. That outweighs the other addresses that were down.
 func isRejected(err error) bool {
-	var barred, unavailable bool
+	barred, standby := map[string]bool{}, map[string]bool{}
+	unavailable, address := false, ""
 	for _, cause := range causes(err) {
+		if found := ofAddress.FindStringSubmatch(cause.Error()); found != nil {
+			address = found[1] // its causes follow
+		}
 		switch state := sqlState(cause); {
-		case endsConnection(cause) || notPrimary.MatchString(cause.Error()):
+		case endsConnection(cause):
 			unavailable = true
+		case notPrimary.MatchString(cause.Error()):
+			standby[address] = true
 		case state == "28000":
-			barred = true
+			barred[address] = true
 		case state != "" && !contention[state] && state != "25006",
 			badCertificate.MatchString(cause.Error()):
 			return true
 		}
 	}
 	// After any failure with TLS, sslmode=prefer tries without, which pg_hba.conf may forbid.
-	return barred && !unavailable
+	for address := range standby {
+		delete(barred, address)
+	}
+	return len(barred) > 0 && !unavailable
 }
 
 // isBroken tells whether err says that the connection ended, or that none could be made for now.
@@ -179,7 +190,9 @@ func isCancelled(err error) bool {
 	return is(err, context.Canceled, sql.ErrTxDone) || stateIn(err) == "57014"
 }
 
-func isLocked(err error) bool { return err != nil && lockedFile.MatchString(err.Error()) }
+func isLocked(err error) bool {
+	return err != nil && lockedFile.MatchString(err.Error()) && !errors.Is(err, errNotOpen)
+}
 
 func isDiskFull(err error) bool {
 	return stateIn(err) == "53100" && !isBroken(err) ||

@@ -66,20 +66,35 @@ func (e *joined) Is(target error) bool { return errors.Is(e.own, target) }
 func (e *joined) As(target any) bool   { return errors.As(e.own, target) }
 
 func join(own, cause error, writer string) error {
-	return &joined{own, cause, own.Error() + ": " + escaped(without(writer, cause))}
+	words := without(writer, cause)
+	if own == errNoConnection {
+		words = oneLine.Replace(words)
+	}
+	return &joined{own, cause, own.Error() + ": " + escaped(words)}
 }
+
+// inWords adds another error's text to own, where that error must not decide what kind this is.
+func inWords(own error, format, words string) error {
+	return &joined{own, nil, own.Error() + fmt.Sprintf(format, escaped(words))}
+}
+
+var oneLine = strings.NewReplacer(":\n\t", ": ", "\n\t", "; ", "\n", "; ")
 
 // without hides a writer, because some libraries print a statement's parameters in their errors.
 func without(writer string, cause any) string {
-	if writer == "" {
-		return fmt.Sprint(cause)
+	text := fmt.Sprint(cause)
+	if err, _ := cause.(error); isLogin(err) { // pgx 5 has a line for each address
+		text = oneLine.Replace(text)
 	}
-	return strings.ReplaceAll(fmt.Sprint(cause), writer, "(writer)")
+	if writer == "" {
+		return text
+	}
+	return strings.ReplaceAll(text, writer, "(writer)")
 }
 
 // wordsOf is for an error that is only logged, so that nobody can look up its remedy.
 func wordsOf(err error) string {
-	words := strings.TrimPrefix(err.Error(), "fencedb: ")
+	words := strings.TrimPrefix(without("", err), "fencedb: ")
 	if refusal := (*Error)(nil); errors.As(err, &refusal) && refusal.hint != "" {
 		words += "; " + refusal.hint
 	}

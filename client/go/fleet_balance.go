@@ -65,7 +65,7 @@ func (b *balancer) run(poll roster, err error) error {
 		} else if err == nil {
 			b.session.succeeded(b.Fleet)
 		} else if !b.session.outlasts(err, b.started.Load()) {
-			return err
+			return givingUp(err)
 		} else {
 			b.session.failed(b.Fleet, err)
 		}

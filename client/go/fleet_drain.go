@@ -29,7 +29,6 @@ func (sh *Shard) drain() {
 	sh.opened = nil
 	sh.openedMu.Unlock()
 	f.release(sh)
-	sh.logTerm("released")
 	if <-drained.Done(); late || sh.busy.Load() > 0 {
 		f.session.log(sh.about(warning("drain-expired")),
 			"fencedb: the work or an admission of %v did not end within its drain", sh)

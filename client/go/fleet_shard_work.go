@@ -21,7 +21,7 @@ func (sh *Shard) exit() {
 }
 
 func (sh *Shard) start() {
-	sh.logTerm("acquired")
+	sh.logAcquired()
 	f := sh.fleet
 	sh.stopping, sh.stop = sh.workContext(context.WithValue(f.ctx, sh, true))
 	f.running.Add(1)

@@ -79,7 +79,7 @@ func (s *Session) Join(ctx context.Context, namespace string, shards int, work S
 	}
 	first, err := f.readFirst(ctx)
 	if err != nil && !s.outlasts(err, false) {
-		return nil, err
+		return nil, givingUp(err)
 	} else if err != nil {
 		s.failed(f, err)
 	}

@@ -58,9 +58,8 @@ func (s *Session) Lead(ctx context.Context, namespace, key string, work Work,
 // serve is one term of a leader. It returns whether another one is to follow, and sets its pause.
 func (o *Owner) serve(ctx context.Context, work Work, retry bool,
 	pause *workPause) (again bool, _ error) {
-	defer o.logTerm("released")
 	defer o.Release()
-	o.logTerm("acquired")
+	o.logAcquired()
 	s := o.name.session
 	o.working.Store(true)
 	var unchecked bool

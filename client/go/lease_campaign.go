@@ -189,8 +189,10 @@ func (s *Session) waitInLine(outer context.Context, r request,
 		case over && isLocked(err):
 			return nil, join(r.contended("", "is in a file that is locked"), err, writer)
 		case err != nil:
-			if over || !r.awaitsServer && !isClosed(s.connected) || !s.outlasts(err, r.started.Load()) {
+			if over || !r.awaitsServer && !isClosed(s.connected) {
 				return nil, err
+			} else if !s.outlasts(err, r.started.Load()) {
+				return nil, givingUp(err)
 			} else if cause := err; codeOf(err) != "ZF016" {
 				failed.Store(&cause)
 				s.failed(failed, err)

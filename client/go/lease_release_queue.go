@@ -3,6 +3,7 @@ package fencedb // Releases and resignations, and their repetition.
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 )
 
 // Release stops renewing and gives the key up. Call it after a loss too. After an error, the
@@ -19,11 +20,12 @@ func (o *Owner) release(mayJoin bool) error {
 	} else if mayJoin && tx != nil && !hasEnded(tx) {
 		o.releaseSent.Store(true)
 		if o.runIn(context.Background(), tx, release, o.with()...) == nil {
+			o.logReleased()
 			close(o.answered)
 			return nil
 		}
 	}
-	return o.name.session.sendOrQueue(&queuedRelease{o.sendRelease, o})
+	return o.name.session.sendOrQueue(&queuedRelease{send: o.sendRelease, owner: o})
 }
 
 func (o *Owner) sendRelease() error {
@@ -47,7 +49,8 @@ func (s *Session) giveUp(query string, values ...any) error {
 // queuedRelease is a release or a resignation.
 type queuedRelease struct {
 	send  func() error
-	owner *Owner // nil if the campaign has returned none
+	owner *Owner                // nil if the campaign has returned none
+	last  atomic.Pointer[error] // of the last attempt that is to be repeated
 }
 
 // try returns whether it must be sent again.
@@ -58,15 +61,34 @@ func (r *queuedRelease) try(s *Session) (again bool, err error) {
 	case err == nil:
 		s.succeeded(r)
 	case s.ctx.Err() == nil && (isTransient(err) || s.outlasts(err, held)):
+		r.last.Store(&err)
 		s.failed(r, err)
 		return true, err
 	default:
 		s.withdraw(r)
 	}
-	if r.owner != nil {
-		close(r.owner.answered)
+	if r.owner == nil {
+		return false, err
+	} else if err == nil || errors.Is(err, ErrRefused) {
+		r.owner.logReleased()
+	} else {
+		r.owner.logNotReleased(err)
 	}
+	close(r.owner.answered)
 	return false, err
+}
+
+// abandonReleases does not leave its warnings to the background, because the process may exit as
+// soon as the session has closed.
+func (s *Session) abandonReleases() {
+	s.mu.Lock()
+	queued := s.releases
+	s.mu.Unlock()
+	for _, r := range queued {
+		if r.owner != nil && !isClosed(r.owner.answered) {
+			r.owner.logNotReleased(*r.last.Load())
+		}
+	}
 }
 
 // undo ends a campaign that returns no owner.
@@ -80,9 +102,11 @@ func (s *Session) sendOrQueue(r *queuedRelease) error {
 	again, err := r.try(s)
 	if again {
 		s.mu.Lock()
-		defer s.mu.Unlock()
 		if s.releases = append(s.releases, r); len(s.releases) == 1 {
 			go s.repeatReleases(r)
+		}
+		if s.mu.Unlock(); s.ctx.Err() != nil {
+			s.abandonReleases()
 		}
 	}
 	return err
@@ -97,8 +121,7 @@ func (s *Session) repeatReleases(first *queuedRelease) {
 		if s.releases = s.releases[1:]; again {
 			s.releases = append(s.releases, first)
 		}
-		if len(s.releases) == 0 || s.ctx.Err() != nil {
-			s.releases = nil
+		if len(s.releases) == 0 || s.ctx.Err() != nil { // abandonReleases reads the rest
 			s.mu.Unlock()
 			return
 		}

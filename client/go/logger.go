@@ -90,9 +90,23 @@ func (s *Session) logLines(e event, message string) {
 	}
 }
 
-// logTerm logs that a leader or a shard has "acquired" or "released" its key.
-func (o *Owner) logTerm(verb string) {
-	if s := o.name.session; verb == "acquired" || !o.isLost() {
-		s.log(o.about(info(verb)), "fencedb: %s %s %v", s.label, verb, o)
+// logAcquired is for a leader or a shard, whose release is then logged too.
+func (o *Owner) logAcquired() {
+	s := o.name.session
+	o.announced.Store(true)
+	s.log(o.about(info("acquired")), "fencedb: %s acquired %v", s.label, o)
+}
+
+func (o *Owner) logReleased() {
+	if s := o.name.session; o.announced.Load() && !o.isLost() {
+		s.log(o.about(info("released")), "fencedb: %s released %v", s.label, o)
+	}
+}
+
+// logNotReleased warns once that the release is not sent again.
+func (o *Owner) logNotReleased(err error) {
+	if s := o.name.session; !o.isLost() && !o.abandoned.Swap(true) {
+		s.log(o.about(warning("not-released")).withCode(err), "fencedb: %s could not release %v: %s",
+			s.label, o, without(o.writer(), oneLine.Replace(wordsOf(err))))
 	}
 }

@@ -41,6 +41,8 @@ type Owner struct {
 	superseded  atomic.Bool // a call was refused with ZF001 or ZF003
 	claimSent   atomic.Bool // see endFailoverWait
 	releaseSent atomic.Bool
+	announced   atomic.Bool   // see logAcquired
+	abandoned   atomic.Bool   // see logNotReleased
 	answered    chan struct{} // closed when the release needs no further attempt
 
 	mu        sync.Mutex

@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -95,7 +96,8 @@ func NewSession(ctx context.Context, db *sql.DB, options ...SessionOption) (*Ses
 	for _, option := range options {
 		option(s)
 	}
-	if s.logger == nil {
+	if logger := reflect.ValueOf(s.logger); s.logger == nil ||
+		logger.Kind() == reflect.Pointer && logger.IsNil() {
 		return nil, failure(nil, "WithEventLogger needs a logger, not nil")
 	} else if s.lease < 100*time.Millisecond || s.lease > 24*time.Hour {
 		return nil, failure(nil, "the lease must be 100ms to 24h, not %v", s.lease)
@@ -147,11 +149,13 @@ func (s *Session) Close() (err error) {
 	for owner := range owners {
 		if errors.Is(err, ErrConnectionLost) {
 			owner.end(errReleased)
+			owner.logNotReleased(err)
 		} else if failed := owner.Release(); failed != nil {
 			err = failed
 		}
 	}
 	s.stop()
+	s.abandonReleases()
 	<-s.stopped
 	return err
 }

@@ -2,7 +2,6 @@ package fencedb // Finding out that work has ended the owner's transaction itsel
 
 import (
 	"context"
-	"errors"
 	"strings"
 )
 
@@ -17,8 +16,8 @@ const (
 )
 
 var errNotOpen = failure(nil, "the transaction has already ended or failed; work must leave its"+
-	" transaction open, with no error ignored and no rows unread; if it has committed, its writes"+
-	" are stored")
+	" transaction open, with no error ignored and no rows unread; if it has sent COMMIT, the writes"+
+	" before that are stored")
 
 // marked is a transaction that can be told from one that work has begun in its place. On
 // PostgreSQL the mark comes with the assertion's answer, and on SQLite it is a savepoint.
@@ -27,6 +26,8 @@ type marked[T transaction] struct {
 	inner   T
 	session *Session
 	id, run string
+
+	endedEarly bool // on SQLite, which can tell that only before the rollback
 }
 
 // text marks the transaction with its first statement, which must select one call.
@@ -66,13 +67,15 @@ func (m *marked[T]) checkOpen(ctx context.Context) error {
 	return err
 }
 
-// unlessStored replaces ErrConnectionLost, which promises that nothing was stored, if work had
-// sent a COMMIT before its connection broke. It does not wait for a database that is down.
-func (m *marked[T]) unlessStored(ctx context.Context, err error) error {
-	if s := m.session; errors.Is(err, ErrConnectionLost) && !s.sqlite && !s.isUnreachable() {
-		if stored, _ := ask[bool](ctx, s, nil, s.onPrimary(wasStored), m.id, m.run); stored {
-			return errNotOpen
-		}
+// unlessStored makes err final if work had sent a COMMIT before it, because a repetition would
+// store the same writes again. It does not wait for a database that is down.
+func (m *marked[T]) unlessStored(ctx context.Context, err error, writer string) error {
+	s, stored := m.session, m.endedEarly
+	if !s.sqlite && (needsNoPause(err) || isDiskFull(err)) && !s.isUnreachable() {
+		stored, _ = ask[bool](ctx, s, nil, s.onPrimary(wasStored), m.id, m.run)
+	}
+	if stored {
+		return inWords(errNotOpen, " (then: %s)", strings.TrimPrefix(without(writer, err), "fencedb: "))
 	}
 	return err
 }

@@ -117,8 +117,9 @@ func asOwner[T transaction](ctx context.Context, o *Owner, open opener[T],
 		err = send(life, s.deadline, tx.checkOpen)
 	}
 	if err != nil {
+		tx.endedEarly = s.sqlite && isLocked(err) && tx.checkOpen(life) != nil
 		_ = send(detached{ctx}, s.deadline, func(context.Context) error { return tx.rollback() })
-		return tx.unlessStored(life, o.explained(ctx, err))
+		return tx.unlessStored(life, o.explained(ctx, err), o.writer())
 	}
 	if err = send(detached{ctx}, commitDeadline(s.lease), tx.commit); err == nil {
 		o.Progress()

@@ -1,4 +1,6 @@
 """The Go client behind a silent host and a pooler, and under a role that its login sets."""
+import re
+
 import pytest
 import readme_leader
 import transcript
@@ -52,6 +54,27 @@ def test_the_leader_of_the_guide_passes_a_silent_host(pgx, timeout, place_server
         before = ticks()
         wait_until(lambda: ticks() > before + 1)  # one may have been on its way
         leader.kill()
+
+
+@ON_POSTGRESQL
+def test_a_standby_does_not_hide_the_error_of_the_primary(place, database, start):
+    stage = Stage("go", place, database, start)
+    assert stage.actor("b").ask("acquire held 0") == "1"
+    (port, primary), host = stage.proxy(), stage.address["host"]
+    a = stage.actor(lease=600, host=f"{host},{host}", port=f"{port},{stage.address['port']}",
+                    target_session_attrs="read-write")
+    wait = a.send("acquire held -")
+    wait_until(lambda: "a" in stage.line("held"))
+    database.rows(f"ALTER DATABASE {stage.address['dbname']}"
+                  " SET default_transaction_read_only = on")  # as a standby answers
+    primary("refuse 57P03 the database system is shutting down")
+    primary("cut")
+    wait_until(lambda: re.search("shutting down.*; .*read only connection", a.said()))
+
+    primary("refuse 28000 role is not permitted to log in")
+    assert re.search("not permitted to log in.*; giving up, because logins have been refused for"
+                     " ten leases$", " ".join(wait_until(wait.reply)))
+    assert r"\u000" not in a.said()
 
 
 @EVICTS

@@ -247,3 +247,60 @@ func TestWorkThatCommitsAndBreaksItsConnectionIsNotRepeated(t *testing.T) {
 	}
 	s.equal(s.rows(), 2)
 }
+
+func TestWorkThatCommitsAndThenMeetsATransientErrorIsNotRepeated(t *testing.T) {
+	s := open(t)
+	failing := func(statement string) fencedb.Work {
+		return func(ctx context.Context, owner *fencedb.Owner) error {
+			return owner.Transact(ctx, func(tx *sql.Tx) error {
+				s.is(s.insert(tx), nil)
+				_, err := tx.Exec(statement)
+				if s.is(err, nil); sqlite {
+					return errors.New("database is locked")
+				}
+				_, err = tx.Exec("DO $$ BEGIN RAISE SQLSTATE '57014' USING MESSAGE = 'late'; END $$")
+				return err
+			})
+		}
+	}
+	s.equal([]bool{s.leadsAgain(failing("SELECT 1")), s.leadsAgain(failing("COMMIT")),
+		s.leadsAgain(failing("COMMIT; BEGIN"))}, []bool{true, false, false})
+	err := failing("COMMIT")(ctx, s.acquire())
+	s.says(err, "the writes before that are stored")
+	s.says(err, map[bool]string{false: "late", true: "locked"}[sqlite])
+	s.equal(s.rows(), 3)
+}
+
+func TestAReleaseIsLoggedWhenItIsAnsweredOrGivenUp(t *testing.T) {
+	var fails atomic.Bool
+	s, log := behind(t, func(context.Context) error {
+		if fails.Load() {
+			return errors.New("no\n\ttoken")
+		}
+		return nil
+	})
+	failToRelease := func() {
+		s.is(s.Lead(ctx, "scene", s.key, func(context.Context, *fencedb.Owner) error {
+			fails.Store(true)
+			s.db.SetMaxIdleConns(0)
+			return nil
+		}), nil)
+	}
+	failToRelease()
+	s.equal(log.count("event released"), 0)
+	fails.Store(false)
+	s.until(func() bool { return log.count("event released") == 1 })
+
+	failToRelease()
+	s.Close()
+	s.equal([]int{log.count("event released"), log.count("event not-released"),
+		log.count("epoch 2: no connection to the database: no; token")}, []int{1, 1, 1})
+}
+
+func TestANilLoggerIsRefused(t *testing.T) {
+	for _, logger := range []fencedb.EventLogger{nil, (*events)(nil)} {
+		s := open(t)
+		_, err := fencedb.NewSession(ctx, s.db, fencedb.WithEventLogger(logger))
+		s.says(err, "needs a logger")
+	}
+}
