@@ -19,6 +19,8 @@ class FenceError(Exception):
         detail (dict[str, Any]): The JSON detail of that code.
     """
 
+    _code: str | None = None  # of the error behind it, for the log
+
     def __init__(self, message: str, code: str | None = None,
                  detail: dict[str, Any] | None = None) -> None:
         super().__init__(message)
@@ -53,8 +55,6 @@ class ConnectionLost(FenceError):
 
     Once a session has connected, every failure to connect raises this. If `connect` has raised, its
     error is the `__cause__`."""
-
-    _code: str | None = None  # of the error behind it, for the log
 
 
 class UnknownOutcome(FenceError):

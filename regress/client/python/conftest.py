@@ -1,5 +1,6 @@
 import functools
 import sys
+import threading
 from pathlib import Path
 
 import pytest
@@ -18,6 +19,18 @@ def connect_async():
 def say(*words):
     print(*words, flush=True)
 """
+
+
+@pytest.fixture(autouse=True)
+def ignore_the_log_of_earlier_tests(caplog):
+    """Their closed sessions may still be trying to release keys."""
+    def is_own(_):
+        return threading.current_thread() not in earlier
+
+    earlier = set(threading.enumerate()) - {threading.current_thread()}
+    caplog.handler.addFilter(is_own)
+    yield
+    caplog.handler.removeFilter(is_own)
 
 
 @pytest.fixture(name="bank")

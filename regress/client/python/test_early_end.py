@@ -1,10 +1,11 @@
 """The application itself ends a transaction that it was only meant to fill."""
 import contextlib
+import sqlite3
 
 import psycopg
 import pytest
-from client.python.either import (do, everywhere, fencedb, in_loop, inside, on_postgresql, stored,
-                                  terminate_others, tick)
+from client.python.either import (do, everywhere, fencedb, in_loop, inside, on_postgresql, only,
+                                  stored, terminate_others, tick)
 
 pytestmark = pytest.mark.with_newest
 
@@ -106,12 +107,57 @@ async def test_a_break_after_the_blocks_own_commit_is_a_final_error(own, databas
     assert stored(database)[0] == [(cents,) for cents in range(6)]
 
 
+def failure(state):
+    return f"DO $$ BEGIN RAISE 'trouble' USING ERRCODE = '{state}'; END $$"
+
+
+@on_postgresql
+@pytest.mark.parametrize("wraps", [False, True])
+@in_loop
+async def test_a_transient_error_after_the_blocks_own_commit_is_final(own, open_pool, database,
+                                                                      wraps):
+    async def write(*statements):
+        async with inside(owner.wrap(pool).connection() if wraps else owner.transaction()) as db:
+            async with inside(db.transaction() if wraps else contextlib.nullcontext()):
+                await send(db, *statements)
+
+    async with open_pool() as pool, own() as owner:
+        for cents, begin in enumerate([[], ["SELECT 1" if wraps else "BEGIN"]]):
+            with pytest.raises(fencedb.FenceError, match="already ended.* are stored.*trouble"):
+                await write(cents, "COMMIT", *begin, failure("57014"))
+        with pytest.raises(psycopg.errors.DivisionByZero):
+            await write(2, "COMMIT", "SELECT 1 / 0")
+        with pytest.raises(psycopg.errors.QueryCanceled):
+            await write(3, failure("57014"))
+    assert stored(database)[0] == [(0,), (1,), (2,)]
+
+
+@only("sqlite")
+@in_loop
+async def test_a_lock_after_the_blocks_own_commit_is_final(own, place, database):
+    with contextlib.closing(sqlite3.connect(place[1], timeout=0)) as other:
+        async with own() as owner:
+            with pytest.raises(fencedb.FenceError, match="already ended.*is locked"):
+                with owner.transaction() as db:
+                    await send(db, 1, "COMMIT", "BEGIN IMMEDIATE")
+                    other.execute("BEGIN IMMEDIATE")
+            with pytest.raises(sqlite3.OperationalError, match="is locked"):
+                with owner.transaction() as db:
+                    await send(db, 2)
+                    other.execute("BEGIN IMMEDIATE")
+    assert stored(database)[0] == [(1,)]
+
+
 @pytest.mark.parametrize("engine", ["postgresql"])
-def test_a_leader_does_not_store_the_blocks_own_commit_again(place, bank, database):
+@pytest.mark.parametrize("state", [None, "57014", "53100"])
+def test_a_leader_does_not_store_the_blocks_own_commit_again(place, bank, database, state):
     def work(owner):
         if owner.epoch == 1:
-            with owner.transaction() as db, db:
+            with owner.transaction() as db, contextlib.nullcontext() if state else db:
                 db.execute("INSERT INTO account VALUES (7, 100)")
+                if state:
+                    db.commit()
+                    db.execute(failure(state))
 
     with already_ended():
         fencedb.lead(lambda: psycopg.connect(place[1]), "bank", 7, work)

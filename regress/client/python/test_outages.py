@@ -339,3 +339,55 @@ def test_a_release_is_repeated_after_any_error(place, database, awaits, proxy, e
         assert leases(database) == []
     assert [(one["event"], one.get("code")) for one in events()] == [
         ("outage", "53100"), ("outage-ended", None)]
+
+
+@only("postgresql")
+@pytest.mark.parametrize("lease, ending", [(300, "released"), (2, "not-released")])
+def test_a_release_is_logged_when_its_result_is_known(place, awaits, proxy, events, lease, ending):
+    def work(owner):
+        proxy.obey("fail 53100 No space left on device at fence_release")
+
+    fencedb.lead(lambda: psycopg.connect(proxy.dsn), "bank", 7, work, lease=lease)
+    assert not events("released")
+    if ending == "released":
+        proxy.obey("admit")
+    one = wait_until(lambda: events(ending))[0]
+    assert (one["namespace"], one["key"], "epoch" in one) == ("bank", "7", True)
+    if ending == "not-released":
+        assert one["level"] == "WARNING" and one["message"].endswith(": No space left on device")
+
+
+@only("postgresql")
+@in_loop
+async def test_a_wait_logs_a_revoked_right_and_says_why_it_gives_up(awaits, database, proxy, events,
+                                                                    monkeypatch):
+    monkeypatch.setattr(fencedb._connection.dial, "refusal_limit", lambda lease: 0.5)
+    monkeypatch.setattr(fencedb._lease.campaign, "LONG_WAIT", 0)
+    database.rows("SELECT fence_campaign('bank', '7', ?, 600000, 'other')", OTHER)
+    async with session_of(lambda: psycopg.connect(proxy.dsn), awaits) as session:
+        waiting = asyncio.create_task(aside(awaits, session.acquire, "bank", 7))
+        await until(lambda: events("waiting"))
+        proxy.obey("fail 42501 permission denied at fence_campaign")
+        await until(lambda: any(one.get("code") == "42501" for one in events("outage")))
+        proxy.obey("refuse 28P01 password authentication failed")
+        proxy.obey("cut")
+        with pytest.raises(fencedb.ConnectionLost, match="authentication failed.*; giving up,"
+                           " because logins have been refused for ten leases$") as raised:
+            await waiting
+        proxy.obey("admit")
+    assert isinstance(raised.value.__cause__, psycopg.OperationalError)
+
+
+@only("postgresql")
+@pytest.mark.parametrize("wrapped", [False, True])
+def test_no_advice_to_set_a_timeout_that_is_set(place, place_server, database, awaits, wrapped,
+                                                short_deadline):
+    with SilentHost(place_server) as host:
+        connect = functools.partial(psycopg.connect, place[1], host=host.host, port=host.port,
+                                    connect_timeout=20)
+        with fencedb.Session((lambda: connect()) if wrapped else connect) as session:
+            session.locate("bank", 1, 7)
+            terminate_others(database)
+            host.drop()
+            with pytest.raises(fencedb.ConnectionLost, match="within 2 s$"):
+                session.locate("bank", 1, 7)

@@ -8,7 +8,8 @@ from typing import Any, ContextManager, Sequence
 from .._runtime import GiveUp, never
 from .statements import Sql
 
-ENDED = "the transaction has already ended; do not commit it, roll it back or ignore its errors"
+ENDED = ("the transaction has already ended; do not commit it, roll it back or ignore its errors;"
+         " the writes before a COMMIT of your own are stored")
 
 
 def is_a(db: object, module: str, *names: str) -> bool:

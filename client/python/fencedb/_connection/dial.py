@@ -13,6 +13,8 @@ from .connection import Connection
 from .transient_errors import (connection_lost, is_disconnect, is_locked, is_of_database,
                                is_transient)
 
+SET_TIMEOUT = "to pass a silent host sooner, set connect_timeout=2"
+
 
 def repeated(error: ConnectionLost) -> ConnectionLost:
     """A copy, because each caller gives its error a traceback."""
@@ -70,6 +72,7 @@ class Dialer:
                 raise self.explained(db)
             if db is not SQLITE:
                 await self.attach(connection, db, limit)
+                self.calls.hosts.note_connection(db)
         except ConnectionLost as error:
             if not give_up():
                 self.pause = connect_pause(self.pause)
@@ -108,10 +111,11 @@ class Dialer:
         return lost
 
     def timed_out(self, limit: float) -> ConnectionLost:
+        hosts = self.calls.hosts
+        hint = [] if hosts.has_timeout() else [SET_TIMEOUT]
         return ConnectionLost("; ".join([
             f"no connection to the database within {limit:.3g} s",
-            *(self.calls.hosts.known_failures()
-              or ["to pass a silent host sooner, set connect_timeout=2"])]))
+            *(hosts.known_failures() or hint)]))
 
     def count_refusal(self, error: ConnectionLost) -> None:
         """Any other failure is a break, and so is a long time without attempts."""
@@ -128,5 +132,8 @@ class Dialer:
         if refusals := self.refusals:
             first, last, error = refusals
             if last - max(first, since) >= self.refusal_limit:
-                return repeated(error)
+                ending = repeated(error)
+                ending.args = (f"{error}; giving up, because logins have been refused for ten"
+                               " leases",)
+                return ending
         return None

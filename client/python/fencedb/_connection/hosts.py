@@ -47,6 +47,7 @@ class Hosts:
         self.connect, self.deadline = connect, deadline
         self.first: int | None = None  # the last host that answered, unless a call waits for it
         self.failures: dict[int, str] = {}  # the latest of each host, since the last connection
+        self.had_timeout = False  # whether the last connection had a connect_timeout
 
     def options(self) -> list[Options]:
         """The keyword arguments of `connect` for each host."""
@@ -82,6 +83,17 @@ class Hosts:
                 self.first, self.failures = index, {}
                 return db
         raise failed("; ".join(self.known_failures()))
+
+    def note_connection(self, db: Any) -> None:
+        """It shows the settings of a `connect` that hides them."""
+        self.had_timeout = any(one.keyword == b"connect_timeout" and one.val
+                               for one in db.pgconn.info)
+
+    def has_timeout(self) -> bool:
+        """Whether the application is known to have set connect_timeout."""
+        if (settings := settings_of(self.connect)) is None:
+            return self.had_timeout or bool(os.environ.get("PGCONNECT_TIMEOUT"))
+        return bool(settings.get("connect_timeout"))
 
     def known_failures(self) -> list[str]:
         return [text for _, text in sorted(self.failures.copy().items())]

@@ -132,7 +132,9 @@ class PostgresConnection(Connection):
                                         sql.ONCE, sql.VALUE, sql.OWNERS, sql.MEMBERS, sql.LOCATE,
                                         sql.OPEN):
             advice = SETUP[state].format(f" '{values[0]}'" if values else "")
-            return SetupError(escape(f"{advice} ({state}: {one_line(error)})"))
+            replaced = SetupError(escape(f"{advice} ({state}: {one_line(error)})"))
+            replaced._code = state
+            return replaced
         return refusal_in(error) or error
 
     async def run_beside_application(self, query: sql.Sql, values: Sequence[object], limit: float,

@@ -42,7 +42,7 @@ def sqlstate(error: BaseException) -> str:
 def code_of(error: BaseException) -> str | None:
     """Fence's code, the SQLSTATE, or the name of SQLite's code."""
     if isinstance(error, FenceError):
-        return error.code or getattr(error, "_code", None)
+        return error.code or error._code
     return sqlstate(error) or getattr(error, "sqlite_errorname", None)
 
 

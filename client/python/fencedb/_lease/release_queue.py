@@ -5,7 +5,7 @@ from typing import Any, Callable, NamedTuple
 from .._clock import now
 from .._connection import statements as sql
 from .._connection.pool import Pool, twice
-from .._connection.transient_errors import is_contention, is_of_database
+from .._connection.transient_errors import is_contention, is_of_database, one_line
 from .._errors import ConnectionLost, Locked, Refused
 from .._logger import describe, warn
 from .._runtime import never, wake
@@ -91,8 +91,13 @@ class ReleaseQueue:
                 # The error may last, so it must not hold up the others.
                 self.pending[message] = self.pending.pop(message, lease)
                 raise
-            action = "cancel the statement of" if message.query is sql.CANCEL else "give up"
-            warn("could not %s %s: %s", action, describe(*message.name), error)
+            if lease:
+                lease.log_not_released(one_line(error))
+            else:
+                action = "cancel the statement of" if message.query is sql.CANCEL else "give up"
+                warn("could not %s %s: %s", action, describe(*message.name), one_line(error))
+        if sent and lease:
+            lease.log_released()
         self.failure = None
         self.pending.pop(message, None)
         self.rejected_at.pop(message, None)
@@ -109,6 +114,10 @@ class ReleaseQueue:
         while True:
             self.running = False  # before the test, so that no new entry is missed
             if not self.pending or now() >= self.until:
+                for lease in list(self.pending.values()):
+                    if lease and lease.release_unlogged:
+                        lease.log_not_released(one_line(self.failure) if self.failure
+                                               else "the session has closed")
                 self.pool.outage.forget(self)
                 return wake(self.sleepers)
             self.running = True

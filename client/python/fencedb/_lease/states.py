@@ -45,6 +45,7 @@ class Lease:
     lost = False  # it has ended other than by a release
     superseded = False  # some call was refused with one of those codes, even after a loss
     release_sent = False  # even without an answer, or in the application's transaction
+    release_unlogged = False  # it was held until its release, whose result is not yet known
 
     def __init__(self, namespace: str, key: str) -> None:
         self.name = namespace, key
@@ -74,8 +75,8 @@ class Lease:
 
     def log(self, level: int, event: str, message: str, *values: object,
             exc_info: BaseException | None = None) -> None:
-        """Logs an event with the key's fields. The lease itself logs `acquired`, `released` and
-        `lost`."""
+        """Logs an event with the key's fields. The lease itself logs `acquired`, `released`,
+        `not-released` and `lost`."""
         fields = {"label": self.settings.label, "namespace": self.name[0], "key": self.name[1],
                   "epoch": self.me[2]}
         log_event(level, event, fields, message, *values, exc_info=exc_info)
@@ -84,6 +85,17 @@ class Lease:
         if self.standing and not self.is_member_key:
             self.log(logging.INFO, event, "%s %s %s at epoch %s", self.settings.label, event,
                      describe(*self.name), self.me[2])
+
+    def log_released(self) -> None:
+        """Call when the database has answered the release."""
+        is_due, self.release_unlogged = self.release_unlogged, False
+        if is_due:
+            self.log_change("released")
+
+    def log_not_released(self, reason: str) -> None:
+        self.release_unlogged = False
+        self.log(logging.WARNING, "not-released", "could not give up %s: %s", describe(*self.name),
+                 reason)
 
     def shortest_ms(self) -> int:
         """For a renewal that is only a check. On an opened key, it must not start a lease."""
@@ -154,7 +166,7 @@ class Lease:
         self.state, self.on_cut = State.RELEASED, None
         self.announce_end()
         if before is State.HELD:
-            self.log_change("released")
+            self.release_unlogged = True
         return before in (State.HELD, State.LOST) and error.code not in SUPERSEDED
 
     def leave_to_parent(self) -> None:

@@ -150,6 +150,7 @@ async def release_in(ownership: Ownership, joined: Joined) -> None:
     lease.release_sent = True
     await run_in(ownership, joined, sql.RELEASE, *lease.me)
     session.renewal.drop(lease)
+    lease.log_released()
     left_open[(session.pool.place, *lease.name)] = lease.holder, joined.xid, lease.me
     for oldest in list(left_open)[:-1000] if len(left_open) > 2000 else ():
         left_open.pop(oldest, None)

@@ -8,12 +8,13 @@ from .._connection import statements as sql
 from .._connection.connection import ENDED, Connection, first
 from .._connection.pool import twice
 from .._connection.postgresql import PostgresConnection
-from .._connection.transient_errors import is_disconnect, is_interrupted, sqlstate
+from .._connection.transient_errors import (driver_error, is_disconnect, is_interrupted, is_locked,
+                                            sqlstate)
 from .._errors import ConnectionLost, FenceError, Refused, UnknownOutcome
 from .._lease.release_queue import Message
 from .._lease.states import Lease, State
 from .._timing import commit_deadline
-from .early_end import CommitWatch, was_closed
+from .early_end import CommitWatch, final_after_commit, was_closed
 from .owner_calls import Ownership, require_transaction
 
 IGNORED = "the transaction was rolled back after an ignored error"
@@ -45,6 +46,7 @@ class Transaction:
         self.checked = not opening
         self.txid: int | None = None
         self.watch: CommitWatch | None = None
+        self.has_savepoint = False  # on SQLite, where it ends with the transaction
 
     async def begin(self) -> Connection:
         ownership = self.ownership
@@ -81,6 +83,7 @@ class Transaction:
                 self.txid = await ownership.assert_with(self.begin_with)
                 if self.checked and self.pool.sqlite:
                     await self.connection.run(sql.SAVEPOINT, (), 0)
+                    self.has_savepoint = True
         except ConnectionLost:
             ownership.connection = None
             await self.pool.give(self.connection)
@@ -139,7 +142,18 @@ class Transaction:
         self.lease.progress.restart()
         await self.give_back()
 
+    async def may_have_committed(self, error: BaseException) -> bool:
+        """Whether the application has. On SQLite only a lock tells, because after other errors
+        SQLite itself may have rolled back."""
+        if self.has_savepoint and is_locked(driver_error(error)):
+            try:
+                await self.release_savepoint()
+            except Exception as missing:
+                return str(missing) == ENDED
+        return bool(self.watch and self.watch.seen)
+
     async def release_savepoint(self) -> None:
+        self.has_savepoint = False
         try:
             await self.connection.run(sql.RELEASE_SAVEPOINT, (), 0)
         except Exception as error:
@@ -160,7 +174,10 @@ class Transaction:
         if broke and (closed or self.watch and self.watch.seen):
             # Its writes may be stored, so this error must not invite a retry.
             error, broke, committing = FenceError(ENDED), False, False
-        if ended := isinstance(error, FenceError) and str(error) == ENDED:
+        read_only = sqlstate(error) == "25006"
+        if not committing and await self.may_have_committed(error):
+            error = final_after_commit(error)
+        if ended := isinstance(error, FenceError) and str(error).startswith(ENDED):
             ownership.attempt()  # its step may be stored, although later writes are not
         if ownership.cancel and not committing and not isinstance(error, Exception):
             # After SIGTERM or a cancellation, its statement would run on with its locks.
@@ -173,7 +190,7 @@ class Transaction:
                     await connection.run(sql.ROLLBACK, (), self.pool.deadline, self.lease.loss)
         finally:
             await self.give_back(close=connection.is_broken() or connection.in_transaction()
-                                 or sqlstate(error) == "25006")
+                                 or read_only)
         if not isinstance(error, Exception):
             return in_doubt(self.lease, error, appended) if committing else error
         if ended and appended:

@@ -16,7 +16,7 @@ from .._connection.transient_errors import is_disconnect
 from .._errors import ConnectionLost, FenceError
 from .._runtime import Turn, finish
 from .application_drivers import Joined
-from .early_end import CONTROL, text_of
+from .early_end import CONTROL, final_after_commit, text_of
 from .of_owner import IGNORED, in_doubt
 from .owner_calls import Ownership
 
@@ -31,6 +31,7 @@ class Use:
     def __init__(self, guard: Guard, query: Any) -> None:
         self.guard, self.db, self.owner, self.query = guard, guard.db, guard.owner, query
         self.began = self.commits = self.undoes = False
+        self.earlier_commits = guard.commit_count
 
     @property
     def status(self) -> int:
@@ -51,6 +52,7 @@ class Use:
             self.guard.rolled_back |= self.undoes and not control["partly"]
             if self.commits:
                 await self.require_commit()
+                self.guard.commit_count += 1
             return
         if self.status == IDLE and self.db.autocommit:
             self.owner.attempt()
@@ -99,6 +101,8 @@ class Use:
                 await self.owner.session.runtime.result(self.guard.own["rollback"]())
         if not isinstance(error, Exception):
             return error
+        if self.query is None and self.guard.commit_count > self.earlier_commits:
+            error = final_after_commit(error)
         explained = await self.owner.explain(error)
         if self.commits and self.query and explained is not error and is_disconnect(error):
             return in_doubt(self.owner.lease, explained, appended=False)
@@ -115,6 +119,7 @@ class Guard:
     def __init__(self, owner: Ownership, db: Any) -> None:
         self.owner, self.db, self.asserted = owner, db, False
         self.rolled_back = False  # since the outermost transaction() block began
+        self.commit_count = 0  # of the application's own COMMITs
         # It keeps one thread's or task's statement out of another's own transaction.
         self.turn: Any = Turn() if owner.session.runtime.awaits else threading.RLock()
         self.own = {name: getattr(db, name) for name in METHODS + FACTORIES}
