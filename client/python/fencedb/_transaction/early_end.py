@@ -6,14 +6,13 @@ from __future__ import annotations
 
 import re
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any
 
 from .._connection.connection import ENDED, Connection
 from .._connection.transient_errors import driver_error, has_transient_cause, one_line
 from .._errors import ConnectionLost, FenceError, UnknownOutcome
 from .._lease.work_pause import has_full_disk
 
-Raised = TypeVar("Raised", bound=BaseException)
 # These must come before an assertion, or need none.
 CONTROL = re.compile(r"(?:\s|--.*\n|/\*(?:[^*]|\*(?!/))*\*/)*(?:(?P<commit>COMMIT|END)"
                      r"|(?P<undo>ROLLBACK|ABORT)(?P<partly>\s+(?:\w+\s+)?TO)?"
@@ -30,11 +29,11 @@ def text_of(query: Any, db: Any) -> str:
     return str(query if isinstance(query, bytes) else query.as_bytes(db), "latin1")
 
 
-def final_after_commit(error: Raised) -> Raised | FenceError:
+def final_after_commit(error: Exception) -> Exception:
     """A retry would store the committed writes again. The error is only quoted, because as the
     cause it would still count."""
-    if isinstance(error, Exception) and (isinstance(error, (ConnectionLost, UnknownOutcome))
-                                         or has_transient_cause(error) or has_full_disk(error)):
+    if (isinstance(error, (ConnectionLost, UnknownOutcome)) or has_transient_cause(error)
+            or has_full_disk(error)):
         return FenceError(f"{ENDED}; then it failed: {one_line(driver_error(error))}")
     return error
 

@@ -175,7 +175,7 @@ class Transaction:
             # Its writes may be stored, so this error must not invite a retry.
             error, broke, committing = FenceError(ENDED), False, False
         read_only = sqlstate(error) == "25006"
-        if not committing and await self.may_have_committed(error):
+        if isinstance(error, Exception) and not committing and await self.may_have_committed(error):
             error = final_after_commit(error)
         if ended := isinstance(error, FenceError) and str(error).startswith(ENDED):
             ownership.attempt()  # its step may be stored, although later writes are not
