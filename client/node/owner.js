@@ -131,7 +131,8 @@ class Owner {
       lease.drop();
       Promise.resolve(turn).then(() => queue.leave());
       if (blocked) releases.giveUpLater(lease);
-      else if (!released) await releases.giveUp(lease);
+      else if (released) lease.announceRelease();
+      else await releases.giveUp(lease);
       leases.delete(lease);
     }
   }

@@ -3,7 +3,7 @@
 const { now } = require('../clock');
 const { hide } = require('../errors');
 const { nextReminder } = require('../timing');
-const { codeOf } = require('./transient_errors');
+const { GIVING_UP, codeOf } = require('./transient_errors');
 
 const MOST_KINDS = 64;  // of errors that one outage logs at once
 
@@ -33,7 +33,9 @@ class Outage {
   /** @param {{writer?: string | null} & object} source will try again @param {any} error */
   failed(source, error) {
     const first = !this.ongoing, code = codeOf(error);
-    const text = hide(String(error?.message || error), source.writer ?? null);
+    // Renewals and releases go on after that limit.
+    const text = hide(String(error?.message || error).replace(GIVING_UP, ''),
+      source.writer ?? null);
     const kind = code ?? text.split('\n', 1)[0].replace(/\d/g, '');
     const novel = !this.#kinds.has(kind) && this.#kinds.size < MOST_KINDS;
     this.#failing.add(source);

@@ -3,7 +3,7 @@
 const { SetupError, Unconfirmed, quoted, refusalIn } = require('../errors');
 const { withSecret } = require('./secret');
 const { SQL } = require('./statements');
-const { isFatal, lost } = require('./transient_errors');
+const { isFatal, lost, standingFor } = require('./transient_errors');
 /** @import { Connection, Limits } from './connection' */
 /** @import { Sql } from './statements' */
 
@@ -205,11 +205,10 @@ class Postgresql {
     if (broke || error.code === '25006') this.#connection.close();
     if (error.code === '25006') this.#connection.dialer.failed();
     if (broke) return lost(error);
-    if (error.code === '42501' && FIRST_CALLS.includes(sql)) {
-      return new SetupError(`this role may not write the namespace ${quoted(`${values[0]}`)}; as an`
-        + ' administrator, run SELECT fence.fence_grant_writer(role, namespace)');
-    }
-    if (SETUP[error.code] && FIRST_CALLS.includes(sql)) return new SetupError(SETUP[error.code]);
+    const advice = FIRST_CALLS.includes(sql) && (error.code !== '42501' ? SETUP[error.code]
+      : `this role may not write the namespace ${quoted(`${values[0]}`)}; as an administrator, run`
+        + ' SELECT fence.fence_grant_writer(role, namespace)');
+    if (advice) return standingFor(new SetupError(advice), error.code);
     delete error.where;  // it can quote the parameters
     return refusalIn(error) ?? error;
   }

@@ -18,10 +18,11 @@ const WRONG_CERTIFICATE = /CERT|^UNABLE_TO_VERIFY|^HOSTNAME_MISMATCH/;
 const DRIVER_REFUSES = /does not support SSL|^SASL: /;
 // Passwords in a connection string, which an error of `connect` may quote.
 const PASSWORDS = /(?<=:\/\/[^\s:/]*:)\S+(?=@)|(?<=password=)('[^']*'|[^\s&]+)/gi;
+const GIVING_UP = '; giving up, because logins have been refused for ten leases';
 
 /**
- * What each ConnectionLost stands for. A refused login is final at a session's `start`, and again
- * when refusals have gone on for `too long`.
+ * What each ConnectionLost or SetupError stands for. A refused login is final at a session's
+ * `start`, and again when refusals have gone on for `too long`.
  * @typedef {{code?: string, final?: 'start' | 'too long'}} Origin
  * @type {WeakMap<object, Origin>}
  */
@@ -45,7 +46,13 @@ const isLockedOut = (error) => origins.get(error)?.final === 'too long';
 /** @type {(error: unknown) => boolean} */
 const isDiskFull = (error) => /^(53100|SQLITE_FULL)$/.test(driverError(error)?.code);
 
-/** Of a ConnectionLost, the driver's. @type {(error: any) => string | undefined} */
+/** Notes the code of the server's error. @param {Error} error replaces it @param {string} code */
+function standingFor(error, code) {
+  origins.set(error, { code });
+  return error;
+}
+
+/** Of a replacement, the driver's. @type {(error: any) => string | undefined} */
 const codeOf = (error) => [error?.code, origins.get(error)?.code]
   .find((code) => typeof code === 'string');
 
@@ -74,13 +81,14 @@ function isOutage(thrown) {
  */
 function lost(error, connecting) {
   const reason = String(error.message || error.code || error).replace(PASSWORDS, '(password)');
-  const result = new ConnectionLost(`no connection to the database: ${reason}`,
+  const end = connecting?.final === 'too long' ? GIVING_UP : '';
+  const result = new ConnectionLost(`no connection to the database: ${reason}${end}`,
     { cause: connecting && error });
   origins.set(result, { code: error.code, ...connecting });
   return result;
 }
 
 module.exports = {
-  codeOf, isBreak, isBusy, isDiskFull, isFatal, isLockedOut, isOutage, isRefusedLogin, isTransient,
-  lost, mayBeTransient,
+  GIVING_UP, codeOf, isBreak, isBusy, isDiskFull, isFatal, isLockedOut, isOutage, isRefusedLogin,
+  isTransient, lost, mayBeTransient, standingFor,
 };

@@ -44,7 +44,8 @@ class Member {
     const { closing, outage } = roster.session;
     const members = await roster.firstMembers(closing).catch((error) => {
       if (!isTransient(error)) throw error;
-      return void outage.failed(roster, error);
+      if (!closing.aborted) outage.failed(roster, error);
+      return undefined;
     });
     closing.throwIfAborted();
     return new Member(roster, options, members);

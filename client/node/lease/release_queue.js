@@ -3,7 +3,7 @@
 const { setTimeout: sleep } = require('node:timers/promises');
 const { now } = require('../clock');
 const { SQL } = require('../connection/statements');
-const { isBusy, mayBeTransient } = require('../connection/transient_errors');
+const { codeOf, isBusy, mayBeTransient } = require('../connection/transient_errors');
 const { ConnectionLost, Contended, Refused } = require('../errors');
 const { RELEASE_DEADLINE, RELEASE_PAUSE } = require('../timing');
 const { endFailoverWait } = require('./failover_claim');
@@ -43,6 +43,7 @@ async function send(lease, connection, limits) {
   lease.noteReleaseSent();
   await connection.call(...releaseOrResign(lease), limits);
   lease.session.outage.succeeded(lease);
+  lease.announceRelease();
 }
 
 class ReleaseQueue {
@@ -51,13 +52,15 @@ class ReleaseQueue {
   #pending = [];
   /** The signals of a closing or leaving in which a release has failed. */
   #unreachable = new WeakSet();
+  /** The leases whose failed release has been logged. */
+  #warned = new WeakSet();
 
   /** @param {import('./session_state').SessionState} session */
   constructor(session) { this.#session = session; }
 
   /** Gives a lease up, now or else in the background. Never throws. @param {Lease} lease */
   async giveUp(lease) {
-    const { calls, closing, logger, pool, renewal } = this.#session;
+    const { calls, closing, pool, renewal } = this.#session;
     // With many keys, `close` and `leave` must not wait for a dead server once for each.
     const ending = lease.group?.leaving ?? closing, failed = this.#unreachable;
     const guard = () => { if (failed.has(ending)) throw new ConnectionLost('no connection'); };
@@ -66,14 +69,21 @@ class ReleaseQueue {
       renewal.catchUp();
       await pool.inTurn(() => send(lease, calls, limits), limits);
     } catch (error) {
-      if (lease.epoch && !failed.has(ending) && lease.state !== 'lost') {
-        logger.warn('not-released', `could not release ${lease}: ${error}`,
-          { subject: lease, error });
-      }
+      // The process may exit before the background gives up.
+      if (lease.announced || !failed.has(ending)) this.#warn(lease, error);
       if (ending.aborted && mayBeTransient(error)) failed.add(ending);
       if (mayRetry(lease, error)) return this.giveUpLater(lease);
     }
     lease.noteReleaseAnswered();
+  }
+
+  /** @param {Lease} lease @param {unknown} error */
+  #warn(lease, error) {
+    if (!lease.epoch || lease.state === 'lost' || this.#warned.has(lease)) return;
+    this.#warned.add(lease);
+    const [reason] = String(error).split(/[\r\n]/, 1);
+    this.#session.logger.warn('not-released', `could not release ${lease}: ${reason}`,
+      { subject: lease, error: { code: codeOf(error) } });
   }
 
   /** Ends an ownership at once, whatever its transactions are doing. @param {Lease} lease */
@@ -92,26 +102,30 @@ class ReleaseQueue {
   async #retry() {
     const { calls, closing, deadline, lease: length, outage, pool } = this.#session;
     const spare = pool.newConnection(RELEASE_DEADLINE), limits = { deadline: RELEASE_DEADLINE };
+    let error;
     for (let end = now() + length; this.#pending.length > 0 && now() < end;) {
       await sleep(RELEASE_PAUSE, undefined, { ref: false });
       if (!closing.aborted) end = now() + length + deadline;
       const connection = closing.aborted ? spare : calls;
       while (this.#pending.length > 0) {
         const [lease] = this.#pending;
-        const error = await connection.queue.run(() => send(lease, connection, limits))
+        error = await connection.queue.run(() => send(lease, connection, limits))
           .catch((thrown) => thrown);
         if (mayRetry(lease, error)) {
-          if (!isBusy(error) && !(error instanceof Contended)) outage.failed(lease, error);
+          const cut = closing.aborted && connection === calls;  // perhaps by the session's close
+          if (!cut && !isBusy(error) && !(error instanceof Contended)) outage.failed(lease, error);
           // The error may concern only this key, which must not hold up the others.
           if (!mayBeTransient(error)) this.#pending.push(...this.#pending.splice(0, 1));
           break;
         }
+        if (error) this.#warn(lease, error);
         outage.forget(lease);
         lease.noteReleaseAnswered();
         if (this.#pending.shift() && this.#pending.length === 0) return spare.close();
       }
       spare.close();
     }
+    for (const lease of this.#pending) this.#warn(lease, error);
   }
 }
 

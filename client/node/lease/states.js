@@ -71,6 +71,8 @@ class Lease {
   /** A release may have reached the database, whether or not it was answered. */
   get releaseSent() { return this.#releaseSent; }
   get releaseAnswered() { return this.#releaseAnswered; }
+  /** Its acquisition was logged, and its release has not been. */
+  get announced() { return this.#announced; }
   toString() { return `key ${quoted(this.key)} of ${quoted(this.namespace)}`; }
 
   get loss() {
@@ -149,6 +151,13 @@ class Lease {
   noteReleaseSent() { this.#releaseSent = true; }
   noteReleaseAnswered() { this.#releaseAnswered = true; }
 
+  /** The database has accepted the release. */
+  announceRelease() {
+    if (!this.#announced || this.#state !== 'released') return;
+    this.#announced = false;
+    this.session.logger.info('released', `released ${this}`, { subject: this });
+  }
+
   /**
    * Ends the ownership in this process. The first reason is kept.
    * @param {FenceError} error @param {'lost' | 'released'} state
@@ -162,7 +171,6 @@ class Lease {
     const message = `lost ${this}: ${error.message}${early ? EARLY : ''}`;
     const { logger, outage, renewal } = this.session;
     if (state === 'lost') logger.warn('lost', message, { subject: this, error });
-    else if (this.#announced) logger.info('released', `released ${this}`, { subject: this });
     outage.forget(this);
     renewal.remove(this);
     this.#lost?.abort(error);

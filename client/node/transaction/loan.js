@@ -1,6 +1,7 @@
 'use strict';
 // Watches what the application does with the connection of an owner's transaction. Once that
 // connection has broken, no server can tell whether the application's own COMMIT was on its way.
+const { SQL } = require('../connection/statements');
 /** @import { Connection } from '../connection/connection' */
 
 /** Comments, and everything in quotes. */
@@ -39,6 +40,15 @@ class Loan {
     // Outside a transaction, each statement commits.
     this.committed ||= Boolean(connection.db) && !connection.inTransaction
       || commits(String(query?.text ?? query));
+  }
+
+  /** On SQLite, the client's savepoint shows whether the transaction is still its own. */
+  checkSavepoint() {
+    try {
+      this.#connection.runOnSqlite(SQL.releaseSavepoint, []);
+    } catch (/** @type {any} */ error) {
+      this.committed ||= /^no such savepoint/.test(error.message);
+    }
   }
 
   /**

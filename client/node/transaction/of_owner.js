@@ -4,6 +4,7 @@
 const { setImmediate: nextTurn } = require('node:timers/promises');
 const { unlessAborted } = require('../clock');
 const { SQL, asQuery } = require('../connection/statements');
+const { isDiskFull, isOutage } = require('../connection/transient_errors');
 const { ConnectionLost, FenceError, Refused, inDoubt } = require('../errors');
 const { transacting } = require('../lease/scope');
 const { commitDeadline } = require('../timing');
@@ -12,9 +13,10 @@ const { Transactions } = require('./of_application');
 /** @import { Connection } from '../connection/connection' */
 /** @import { Sql } from '../connection/statements' */
 
-const endedEarly = () => new FenceError('the transaction has ended early, so its writes may not be'
-  + " stored; do not ignore its errors, commit it or roll it back. For an ORM's own transaction,"
-  + ' use owner.assertOn');
+/** @param {unknown} [cause] */
+const endedEarly = (cause) => new FenceError('the transaction has ended early: any writes before'
+  + " the work's own COMMIT are stored, and others may not be; do not ignore its errors, commit it"
+  + " or roll it back. For an ORM's own transaction, use owner.assertOn", { cause });
 
 class Transaction {
   /** COMMIT may have reached the database. */
@@ -199,14 +201,26 @@ class Transaction {
     this.#end();
   }
 
+  /**
+   * Whether a caller that outlasts this error would repeat what the work has committed itself.
+   * @param {unknown} error
+   */
+  invitesRepeat(error) { return this.loan.committed && (isOutage(error) || isDiskFull(error)); }
+
   /** Rolls back, and returns what to throw for the error that ended the transaction. */
   async abort(/** @type {unknown} */ thrown) {
     const error = this.connection.convert(thrown, this.#over);
+    // After a full disk, SQLite may have ended the transaction itself.
+    if (this.xid === undefined && !this.#over && !this.committing && isOutage(error)) {
+      this.loan.checkSavepoint();
+    }
     await this.rollback();
-    if (!(error instanceof ConnectionLost)) return this.#lease.noteIfMine(error);
+    if (!(error instanceof ConnectionLost)) {
+      return this.invitesRepeat(error) ? endedEarly(error) : this.#lease.noteIfMine(error);
+    }
     const reason = await this.#lease.explain(error);
     // A transient error would have the caller store the same again.
-    if (this.loan.committed) return reason instanceof Refused ? inDoubt(reason) : endedEarly();
+    if (this.loan.committed) return reason instanceof Refused ? inDoubt(reason) : endedEarly(error);
     return this.committing ? inDoubt(reason) : reason;
   }
 }

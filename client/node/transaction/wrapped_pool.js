@@ -83,7 +83,7 @@ class Client {
     } catch (thrown) {
       const error = this.#lease.noteIfMine(this.#connection.convert(thrown));
       // The caller may still roll back to a savepoint.
-      if (open && !commits && this.#connection.db) throw error;
+      if (open && !commits && this.#connection.db && !transaction.invitesRepeat(error)) throw error;
       this.#transaction = null;
       const reason = await transaction.abort(error);
       if (open && !commits) this.#failure = reason;

@@ -2,7 +2,7 @@
 // Work that closes the connection of the owner's transaction, on SQLite.
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { insert, notes, own } = require('./place');
+const { insert, notes, open, own } = require('./place');
 
 test("a close after the work's own COMMIT is final, and the owner goes on", async (t) => {
   const owner = await own(t), { key } = owner;
@@ -15,4 +15,18 @@ test("a close after the work's own COMMIT is final, and the owner goes on", asyn
   }
   await owner.transaction((db) => insert(db, key, 'third'));
   assert.deepEqual(await notes(key), ['first', 'second', 'third']);
+});
+
+test("a locked file after the work's own COMMIT is final, and the cause", async (t) => {
+  const owner = await own(t), other = await open(t);
+  for (const text of ['COMMIT', 'COMMIT; BEGIN']) {
+    await assert.rejects(owner.transaction(async (db) => {
+      db.exec(text);
+      other.exec('BEGIN IMMEDIATE');
+      await insert(db, owner.key, 'late').finally(() => other.exec('ROLLBACK'));
+    }), (error) => /ended early/.test(error.message) && error.cause.code === 'SQLITE_BUSY');
+  }
+  other.pragma('busy_timeout = 0');
+  await assert.rejects(owner.transaction(() => other.exec('BEGIN IMMEDIATE')),
+    { code: 'SQLITE_BUSY' });
 });

@@ -110,6 +110,27 @@ test("a break after a COMMIT inside a wrapped pool's text is final", async (t) =
   assert.deepEqual(await notes(owner.key), ['kept']);
 });
 
+test("a transient error after the work's own COMMIT is final, and the cause", async (t) => {
+  const plain = poolOf(t), raise = (code) => `DO $$ BEGIN RAISE SQLSTATE '${code}'; END $$`;
+  for (const transact of [
+    (owner, ...texts) => owner.transaction(send(...texts)),
+    (owner, ...texts) => owner.wrap(plain).query(texts.join('; ')),
+    async (owner, ...texts) => {
+      const client = await owner.wrap(plain).connect();
+      await send('BEGIN', texts.join('; '), 'COMMIT')(client).finally(() => client.release());
+    },
+  ]) {
+    for (const [code, ...begin] of [['57014'], ['40001', 'BEGIN'], ['53100'], ['23505']]) {
+      const key = newKey();
+      await assert.rejects(lead(connect, 'app', key, (leader) => leader.epoch > 1n
+        || transact(leader, `INSERT INTO note VALUES ('${key}', 'once')`, 'COMMIT', ...begin,
+          raise(code))), (error) => code === '23505' ? error.code === code
+        : /ended early.*COMMIT are stored/.test(error.message) && error.cause.code === code);
+      assert.deepEqual(await notes(key), ['once']);
+    }
+  }
+});
+
 test('ROLLBACK and BEGIN in a job are an error, and leave its tick open', async (t) => {
   const mine = session(t), plain = poolOf(t), key = newKey();
   const write = `INSERT INTO note VALUES ('${key}', 'undone')`;

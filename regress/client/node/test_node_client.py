@@ -157,7 +157,7 @@ def test_eslint():
 
 @pytest.mark.parametrize("engine, program", [
     ("postgresql", "early_ends"), ("sql", "early_ends"), ("postgresql", "tracing")])
-@pytest.mark.expects_in_log("fence terminated process")
+@pytest.mark.expects_in_log("fence terminated process|there is no transaction in progress")
 def test_transactions_under_a_tracer_and_ended_early(place, database, program):
     address = conninfo_to_dict(place[1])
     with Pooler(place.server, connections=2) as pooler:

@@ -42,7 +42,8 @@ test('refused logins of the work end a leader and a member whose connections las
   const fleet = await session(t, options, refusedLater()).join(newKey(), 1, work);
   await Promise.all([fleet.wait(), lead(refusedLater(), 'app', newKey(),
     { ...options, retry: true }, work)].map(async (call) => {
-    await assert.rejects(call, /ConnectionLost.*"missing" does not exist/);
+    await assert.rejects(call,
+      /ConnectionLost.*not exist; giving up, because logins have been refused for ten leases$/);
     assert.ok(performance.now() - began >= 5000);
   }));
 });
@@ -104,6 +105,57 @@ for (const [name, text, levels, make] of [
     if (fields.host) assert.ok(Number.isInteger(line.durationMs));
   }
   assert.ok(!('code' in first('outage-ended')));
+});
+
+/** A logger, and the function that gives its events of one name. */
+function recorder() {
+  const events = [], note = (entry) => events.push(entry);
+  return [{ info: note, warn: note }, (name) => events.filter(({ event }) => event === name)];
+}
+
+test('a shard is logged as released only when the database has answered', async (t) => {
+  const { connect, order } = await proxy(t), [logger, logged] = recorder();
+  const shards = (name) => logged(name).map(({ key }) => key).filter((key) => key < 2).sort();
+  let down = false;
+  const mine = session(t, { logger },
+    () => down ? Promise.reject(new Error('no token\nfor you')) : connect());
+  const fleet = await mine.join(newKey(), 2, { warmup: 0 }, () => {});
+  await until(() => logged('acquired').length === 2);
+  down = true;
+  await order('cut');
+  await fleet.leave();
+  assert.deepEqual([shards('released'), shards('not-released')], [[], ['0', '1']]);
+  for (const { message } of logged('not-released')) assert.doesNotMatch(message, /u000a/);
+  down = false;
+  await until(() => logged('released').length === 2);
+});
+
+test("an outage has the server's code for a setup error", async (t) => {
+  const { connect, order } = await proxy(t), [logger, logged] = recorder();
+  const stop = new AbortController(), { key } = await own(t);
+  const leading = lead(connect, 'app', key, { logger, signal: stop.signal }, assert.fail);
+  t.after(() => stop.abort());
+  await until(() => logged('waiting').length > 0);
+  await order('fail 42501 denied at fence_campaign');
+  await until(() => logged('outage').length > 0);
+  stop.abort();
+  await leading;
+  assert.match(logged('outage')[0].message, /may not write/);
+  assert.equal(logged('outage')[0].code, '42501');
+});
+
+test('a release that close interrupts is no outage', async (t) => {
+  const { connect, order } = await proxy(t), [logger, logged] = recorder();
+  const mine = session(t, { logger }, connect), owner = await mine.acquire('app', newKey());
+  await order('fail 57014 cancelled at fence_release');
+  await owner.release();
+  await until(() => logged('outage').length > 0);
+  await order('hold fence_release');
+  await order('admit');
+  await until(async () => await order('unspent') === '0');
+  await mine.close();
+  await until(() => logged('outage-ended').length > 0);
+  for (const { message } of logged('outage-continues')) assert.doesNotMatch(message, /closed/);
 });
 
 test('a console gets only warnings, so standard output stays clean', async (t) => {
