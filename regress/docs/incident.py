@@ -8,6 +8,7 @@ The clients are the actors of regress/client/scenes/README.md. The page calls th
 """
 import contextlib
 import itertools
+import json
 import re
 import subprocess
 import sys
@@ -72,6 +73,12 @@ def actor(client):
     return [sys.executable, folder / "python/actor.py"], transcript.packages()
 
 
+def message_of(line):
+    """With EVENTS, an actor prints JSON, and also what is logged at the level info."""
+    is_event = line.startswith("event {") and line.endswith("}")
+    return json.loads(line.removeprefix("event "))["message"] if is_event else line
+
+
 class Incident(contextlib.ExitStack):
     def __init__(self, heading, client, edition, start, folder):
         super().__init__()
@@ -106,7 +113,7 @@ class Incident(contextlib.ExitStack):
             for read in map(sources.get, (labels or {self.client}) & set(sources)):
                 print("looking for:", text, "\nerror:", error)
                 wait_until(lambda: any(transcript.shows(f"…{text}…", line)
-                                       for line in read().splitlines()))
+                                       for line in map(message_of, read().splitlines())))
 
     def runs(self, check=True, **variables):
         """Runs the next block in psql, unless it is for the other edition."""

@@ -89,7 +89,8 @@ def test_a_dead_owner(it):
     leader = it.lead("web-1", 600000)
     it.works("web-1")
     leader.kill()
-    it.sees(it.lead("web-2"), it.error_of("SELECT fence.fence_acquire('scene', 'leader')"))
+    it.sees(it.lead("web-2", EVENTS="1"),
+            it.error_of("SELECT fence.fence_acquire('scene', 'leader')"))
     left = int(it.diagnoses()["remaining_ms"])
     wait_until(lambda: it.ask("SELECT remaining_ms FROM fence.fence_leases") < left)
     assert not it.has_written("web-2")
@@ -129,7 +130,7 @@ def test_stuck_work(it):
 def test_an_uncommitted_acquire(it):
     paused = it.connect("batch")
     paused.execute("BEGIN; SELECT fence.fence_acquire('scene', 'leader', 100)")
-    it.sees(it.lead("web-2"))
+    it.sees(it.lead("web-2", EVENTS="1"))
     it.pids["4711"] = re.findall(r"cannot evict process (\d+)", it.server.log())[-1]
     it.diagnoses()
     assert not it.has_written("web-2")
@@ -148,7 +149,7 @@ signal.pause()""", it.address["dbname"])
 
     paused = lock()
     assert paused.answer() == "locked"
-    successor, other = it.act("web-2", "lead leader quiet", BUSY_MS="1000"), lock()
+    successor, other = it.act("web-2", "lead leader quiet", BUSY_MS="1000", EVENTS="1"), lock()
     other.process.wait(LONGEST)
     it.sees(successor, other.said())
     printed, shown = it.types(), it.take("text").strip()

@@ -1,4 +1,6 @@
 """The logger, and names that are safe to print."""
+from __future__ import annotations
+
 import logging
 import re
 from typing import Mapping

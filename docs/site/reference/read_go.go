@@ -82,6 +82,17 @@ func addType(t *doc.Type) {
 			}
 		}
 	}
+	// A generic interface only constrains a driver's type, and its signature says all.
+	if methods, ok := spec.Type.(*ast.InterfaceType); ok && spec.TypeParams == nil {
+		self.Signature = "type " + t.Name + " interface"
+		for _, method := range methods.Methods.List {
+			for _, name := range method.Names {
+				entries = append(entries, entry{Name: t.Name + "." + name.Name, Parent: t.Name,
+					Signature: name.Name + strings.TrimPrefix(source(method.Type), "func"),
+					Text:      markdown(method.Doc.Text())})
+			}
+		}
+	}
 	entries = append(entries, self)
 	addValues(append(t.Consts, t.Vars...), t.Name)
 	addFunctions(t.Funcs, t.Name, "")
