@@ -89,7 +89,8 @@ check: built  ## while you work: every feature, each client, lint; 5 min
 	@$(call pytest,quick) -m quick $(EVERY_SUITE)
 
 ## .ci/run: for a pull request: adds slow tests and sanitizers; 50 min
-CI_TARGETS := check check-tidy check-slow check-sanitize check-asserts check-newest-major check-newest-libraries
+CI_TARGETS := check check-tidy check-slow check-sanitize check-asserts check-newest-major check-newest-libraries \
+  check-oldest-frameworks
 
 ## check-SUITE: the quick and slow tests in regress/SUITE, or GROUP=long
 GROUP := quick or slow
@@ -140,6 +141,11 @@ check-newest-libraries check-long-libraries: private PYTHON := $(BUILD)/python/b
 check-newest-libraries: built
 	@scripts/deps newest-python && scripts/deps newest-java
 	@$(call pytest,libraries) -m 'newest or with_newest and ($(GROUP) or examples)' $(EVERY_SUITE)
+
+check-oldest-frameworks: private PYTHON := $(BUILD)/oldest-frameworks/bin/python3
+check-oldest-frameworks: built
+	@scripts/deps oldest-frameworks
+	@$(call pytest,frameworks) -m with_oldest $(EVERY_SUITE)
 
 check-long-libraries: all-built
 	@scripts/deps newest-python && scripts/deps newest-java

@@ -25,7 +25,7 @@ jobs:
         # The first three make up .ci/run. Weekly and on a tag, all make up `make check-all`.
         part: >-
           ${{ fromJSON(format('["check check-tidy check-sanitize", "check-slow",
-          "check-asserts check-newest-major check-newest-libraries"{0}]',
+          "check-asserts check-newest-major check-newest-libraries check-oldest-frameworks"{0}]',
           (github.event_name == 'schedule' || startsWith(github.ref, 'refs/tags/v')) &&
           ', "check-mutations", "check-long-tidy", "check-long-scenes", "check-ha", "check-long",
           "check-long-sanitize", "check-long-libraries", "check-majors", "check-platforms",

@@ -9,12 +9,13 @@ import pytest
 GROUPS = ("quick", "slow", "examples", "long", "release", "majors", "asserts", "newest", "model",
           "mutations", "tidy", "threads", "fuzz", "platforms", "ha", "packages")
 # Beside its group, these say on which other builds a test runs.
-BUILDS = ("every_major", "with_asserts", "with_asan", "with_newest", "plain_build", "sql_edition")
+BUILDS = ("every_major", "with_asserts", "with_asan", "with_newest", "with_oldest", "plain_build",
+          "sql_edition")
 # A test without a group is quick in these suites, and slow in the others.
 QUICK_SUITES = ("core", "conformance", "sqlite", "support")
 # A file that has such a test must name the mark, so that the other files need not be collected.
 NAMED = {"quick", "majors", "asserts", "newest", "mutations", "every_major", "with_asserts",
-         "with_newest"}
+         "with_newest", "with_oldest"}
 
 # In CI a skip is a failure, because scripts/deps has missed something. The exceptions: no
 # registry has Citus, some cases need a later PostgreSQL or SQLite than Debian's, and
