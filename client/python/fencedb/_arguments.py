@@ -79,11 +79,11 @@ def text(name: str, value: str) -> str:
     return value
 
 
-def short_text(name: str, value: str) -> str:
+def short_text(name: str, value: str, most: int = 255) -> str:
     """For a fleet's namespace, to which the database would object only in the background, and a
     value's name, which the view would take for that of a missing value."""
-    if not 1 <= (size := len(text(name, value).encode())) <= 255:
-        raise ValueError(f"{name} must have 1 to 255 bytes, not {size}")
+    if not 1 <= (size := len(text(name, value).encode())) <= most:
+        raise ValueError(f"{name} must have 1 to {most} bytes, not {size}")
     return value
 
 

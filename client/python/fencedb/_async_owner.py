@@ -10,6 +10,7 @@ from ._lease.session_state import SessionState
 from ._owner import AsyncPsycopg, Base, Connection, Entry, as_bytes
 from ._runtime import Tasks
 from ._transaction import oplog, values
+from ._transaction.block import end_innermost, raise_instead
 from ._transaction.of_application import assert_on, finish_on, leave
 from ._transaction.of_owner import Transaction
 from ._transaction.owner_calls import Ownership
@@ -44,10 +45,13 @@ class AsyncOwner(Base, Generic[Connection]):
 
     async def __aenter__(self) -> AsyncOwner[Connection]:
         await self._enter()
+        self._begin_block()
         return self
 
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        await self._end(self._in_turn(lambda: leave(self._ownership, error), releasing=False))
+        final = await end_innermost(self._blocks, error, awaits=True)
+        await self._end(self._in_turn(lambda: leave(self._ownership, final), releasing=False))
+        raise_instead(final, error)
 
     async def release(self) -> None:
         """`Owner.release` for asyncio. It first waits for this owner's call in another task."""

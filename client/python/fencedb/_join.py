@@ -16,6 +16,7 @@ from ._fleet.shard import HeldShard
 from ._owner import Base, Connection, Owner
 from ._runtime import finish
 from ._signals import on_sigterm
+from ._transaction.block import Block
 
 Kind = TypeVar("Kind", bound="BaseShard")
 
@@ -102,19 +103,28 @@ class Admission(Generic[Kind]):
         held = self._member.held.get(self._number)
         if not held or self._member.is_leaving() or not held.admit(self):
             return None
-        self._held = held
+        self._held, self._block = held, Block(held.ownership, held.public)
+        self._block.enter()
         shard: Kind = held.public
         return shard
 
-    def __exit__(self, *_: object) -> None:
-        if self._held:
-            self._held.dismiss(self)
+    def __exit__(self, kind: object = None, error: BaseException | None = None,
+                 traceback: object = None) -> None:
+        finish(self._end(error, awaits=False))
 
     async def __aenter__(self) -> Kind | None:
         return self.__enter__()
 
-    async def __aexit__(self, *_: object) -> None:
-        self.__exit__()
+    async def __aexit__(self, kind: object = None, error: BaseException | None = None,
+                        traceback: object = None) -> None:
+        await self._end(error, awaits=True)
+
+    async def _end(self, error: BaseException | None, awaits: bool) -> None:
+        if self._held and not self._block.ended:
+            try:
+                await self._block.close(error, awaits)
+            finally:
+                self._held.dismiss(self)
 
 
 async def start(member: Member) -> None:

@@ -26,6 +26,7 @@ from ._runtime import Result, Tasks, Threads, finish, never
 from ._signals import interrupter_of_caller, may_handle_signals, on_sigint, on_sigterm
 from ._step_down import AsyncStepDown, StepDown, Terminated
 from ._timing import TERM_INTERVAL, fleet_interval
+from ._transaction.block import Block
 from ._transaction.of_application import leave
 from ._transaction.owner_calls import Ownership
 
@@ -54,7 +55,9 @@ def is_news(lease: Lease, error: Exception) -> bool:
     return error is not lease.error and not isinstance(error, Refused)
 
 
-class Leader:
+class Terms:
+    """Runs the work of one term after another, and decides what follows its errors."""
+
     def __init__(self, session: SessionState, step_down: StepDown, retry: bool) -> None:
         if not isinstance(retry, bool):
             raise TypeError(f"retry must be True or False, not {type(retry).__name__}")
@@ -76,7 +79,8 @@ class Leader:
                 await acquire(ownership, math.inf, has_led)
                 has_led = True
                 step_down.check()
-                result = await self.serve(ownership, partial(work, kind._of(ownership)))
+                owner = kind._of(ownership)
+                result = await self.serve(ownership, owner, partial(work, owner))
                 if result is not AGAIN:
                     return result
                 step_down.check()
@@ -90,13 +94,15 @@ class Leader:
             step_down.end()
             await session.close()
 
-    async def serve(self, ownership: Ownership, work: Callable[[], Any]) -> Any:
+    async def serve(self, ownership: Ownership, owner: Base, work: Callable[[], Any]) -> Any:
         """One term. Returns the work's result if it ended while the key was owned, or AGAIN."""
         lease, began, survivable = ownership.lease, now(), False
-        watch = StuckWorkWatch(self.session, lease, self.step_down.interrupter)
+        watch = StuckWorkWatch(self.session, lease, self.step_down.interrupter,
+                               ownership.is_of_handle)
         try:
             try:
-                result = await self.call(watch, work)
+                async with Block(ownership, owner):
+                    result = await self.call(watch, work)
             except BaseException as error:
                 try:  # only possible before the release
                     survivable = isinstance(error, Exception) and await is_survivable(ownership,
@@ -114,11 +120,15 @@ class Leader:
         except Exception as error:
             if lease.state is State.INHERITED or watch.is_wrong_kind:
                 raise
-            pauses = has_full_disk(error)
+            # A handle logs every error, also the refusal of a key that its work has acquired.
+            is_of_other_key = isinstance(error, Refused) and not lease.lost and (
+                error is not lease.error)
+            pauses = has_full_disk(error) or ownership.is_of_handle and is_of_other_key
             if not (pauses or survivable or await is_survivable(ownership, error)):
                 if not (pauses := self.retry):
                     raise
-            self.raise_replaced_exit(error)
+            if not ownership.is_of_handle:
+                self.raise_replaced_exit(error)
             self.pause = kept_pause(self.pause, began, self.interval)
             if pauses:
                 self.pause = doubled_pause(self.pause, self.interval)
@@ -217,12 +227,12 @@ def lead(connect: Callable[[], Connection], namespace: str, key: Key,
     """
     session = SessionState(connect, Threads, lease, label, max_stall, single=True)
     step_down = StepDown(campaign(namespace, key), interrupter_of_caller())
-    leader = Leader(session, step_down, retry)
+    terms = Terms(session, step_down, retry)
     with on_sigterm(step_down.on_sigterm, handle_signals, step_down.what, "lead",
                     step_down.interrupter), on_sigint(step_down.on_sigint, handle_signals):
         with suppress(Terminated):
             result: Result = finish(
-                leader.run(Owner, namespace, key, work, max_hold, handle_signals))
+                terms.run(Owner, namespace, key, work, max_hold, handle_signals))
             return result
     return None
 
@@ -262,7 +272,7 @@ async def lead_async(connect: Callable[[], Awaitable[Connection]], namespace: st
     """
     session = SessionState(connect, Tasks, lease, label, max_stall, single=True)
     step_down = AsyncStepDown(campaign(namespace, key))
-    task: asyncio.Task[Result] = asyncio.create_task(Leader(session, step_down, retry).run(
+    task: asyncio.Task[Result] = asyncio.create_task(Terms(session, step_down, retry).run(
         AsyncOwner, namespace, key, work, max_hold, handle_signals))
     step_down.task = task
     with on_sigterm(step_down.on_sigterm, handle_signals, step_down.what, "lead") as caught:

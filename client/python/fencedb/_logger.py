@@ -5,6 +5,8 @@ import logging
 import re
 from typing import Mapping
 
+from ._current import unfenced
+
 # The characters that core/base/escape.cc escapes: controls, line separators and direction marks.
 CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]")
 LONG_WAIT = 5  # seconds until a call says what it waits for
@@ -28,7 +30,8 @@ def summary(error: BaseException) -> str:
 
 def warn(message: str, *values: object) -> None:
     """The values can come from other processes, so they are escaped."""
-    logger.warning(message, *(escape(str(value)) for value in values), stacklevel=2)
+    with unfenced():  # a handler may write to the database
+        logger.warning(message, *(escape(str(value)) for value in values), stacklevel=2)
 
 
 def log_event(level: int, event: str, fields: Mapping[str, object], message: str,
@@ -37,8 +40,9 @@ def log_event(level: int, event: str, fields: Mapping[str, object], message: str
     For the events of a key that is or was owned, use `Lease.log`."""
     known: dict[str, object] = {"event": event}
     known.update((name, value) for name, value in fields.items() if value is not None)
-    logger.log(level, message, *(escape(str(value)) for value in values), exc_info=exc_info,
-               extra={"fence": known}, stacklevel=2)
+    with unfenced():
+        logger.log(level, message, *(escape(str(value)) for value in values), exc_info=exc_info,
+                   extra={"fence": known}, stacklevel=2)
 
 
 def warn_once(message: str, remedy: str) -> None:

@@ -18,6 +18,7 @@ from ._lease.states import State
 from ._logger import escape
 from ._runtime import Threads, Turn, finish
 from ._transaction import oplog, values
+from ._transaction.block import Block, Using, end_innermost, raise_instead
 from ._transaction.of_application import assert_on, finish_on, leave
 from ._transaction.of_owner import Transaction, in_doubt
 from ._transaction.owner_calls import Ownership
@@ -75,6 +76,7 @@ class Base:
         self._ownership, self._lease = ownership, ownership.lease
         self._turn: Any = Turn() if ownership.session.runtime.awaits else threading.RLock()
         self.namespace, self.key = ownership.lease.name
+        self._blocks: list[Block] = []  # of its with statements that are open
 
     def __repr__(self) -> str:
         return escape(f"<{type(self).__name__} of '{self.namespace}', '{self.key}'>")
@@ -108,6 +110,11 @@ class Base:
         time in `wait_for_loss` or `wait_for_stop` with a timeout."""
         self._lease.progress.restart()
 
+    def use(self: Self) -> Using[Self]:
+        """Makes this owner current in a with statement, for `follow_owner`. Its end does not
+        release the key. It raises the loss if the key is known to be lost."""
+        return Using(self)
+
     def wrap(self, pool: Pool) -> Pool:
         """Returns a stand-in for a pool, in which every transaction asserts the key. A statement
         outside a transaction runs in a new one. It covers cursors from `cursor()` and `execute()`,
@@ -118,6 +125,10 @@ class Base:
         """
         wrapped: Pool = wrap(self._ownership, pool)
         return wrapped
+
+    def _begin_block(self) -> None:
+        self._blocks.append(block := Block(self._ownership, self))
+        block.enter()
 
     async def _enter(self) -> None:
         if self._wait is None:
@@ -192,12 +203,15 @@ class Owner(Base, Generic[Connection]):
 
     def __enter__(self) -> Owner[Connection]:
         finish(self._enter())
+        self._begin_block()
         return self
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         """Releases the key, inside the transaction given to assert_on if that is still open. If a
         takeover has ended that transaction, it raises Refused instead of the driver's error."""
-        self._end_in_turn(lambda: leave(self._ownership, error), releasing=False)
+        final = finish(end_innermost(self._blocks, error, awaits=False))
+        self._end_in_turn(lambda: leave(self._ownership, final), releasing=False)
+        raise_instead(final, error)
 
     def release(self) -> None:
         """Gives the key up now, so an open transaction cannot commit. It is safe in a signal

@@ -15,11 +15,12 @@ from collections import deque
 from contextlib import asynccontextmanager, suppress
 from contextvars import ContextVar, copy_context
 from functools import partial
-from typing import Any, AsyncIterator, Callable, Coroutine, TypeVar, Union
+from typing import Any, AsyncIterator, Awaitable, Callable, Coroutine, TypeVar, Union
 
 Result = TypeVar("Result")
 Work = Callable[[], Coroutine[Any, Any, None]]
 GiveUp = Callable[[], object]  # ends a wait before its deadline, unless it is `never`
+Wait = Callable[[Awaitable[Any]], Awaitable[Any]]  # lets the running event loop finish a call
 
 
 def finish(coroutine: Coroutine[Any, Any, Result]) -> Result:
@@ -56,6 +57,11 @@ class Threads:
     @staticmethod
     async def result(value: Any) -> Any:
         return value
+
+    @staticmethod
+    def as_work(work: Work) -> Callable[[], Any]:
+        """In the form that an application's work has."""
+        return lambda: finish(work())
 
     @staticmethod
     def spawn(work: Work) -> None:
@@ -105,6 +111,20 @@ def resolve(future: asyncio.Future[bool], value: bool) -> None:
         future.set_result(value)
 
 
+def running_loop() -> asyncio.AbstractEventLoop | None:
+    try:
+        return asyncio.get_running_loop()
+    except RuntimeError:
+        return None
+
+
+def resolve_from_any_thread(future: asyncio.Future[bool]) -> None:
+    if future.get_loop() is running_loop():
+        return resolve(future, True)
+    with suppress(RuntimeError):  # its loop is closed
+        future.get_loop().call_soon_threadsafe(resolve, future, True)
+
+
 async def outcome(future: asyncio.Future[bool], seconds: float) -> bool:
     """False after `seconds`. Unlike wait_for before Python 3.12, it never drops a cancellation."""
     timer = future.get_loop().call_later(seconds, resolve, future, False)
@@ -130,6 +150,10 @@ class Tasks:
     async def result(value: Any) -> Any:
         return await value
 
+    @staticmethod
+    def as_work(work: Work) -> Callable[[], Any]:
+        return work
+
     @classmethod
     def spawn(cls, work: Work) -> asyncio.Task[None]:
         cls.running.add(task := asyncio.create_task(work()))
@@ -140,7 +164,7 @@ class Tasks:
     async def sleep(seconds: float, sleepers: list[Callable[[], object]],
                     done: Callable[[], object]) -> None:
         future = asyncio.get_running_loop().create_future()
-        sleepers.append(sleeper := partial(resolve, future, True))
+        sleepers.append(sleeper := partial(resolve_from_any_thread, future))
         try:
             if not done():
                 await outcome(future, seconds)

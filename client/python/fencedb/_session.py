@@ -2,24 +2,29 @@
 from __future__ import annotations
 
 import inspect
-from contextlib import asynccontextmanager, contextmanager
-from typing import Any, AsyncIterator, Awaitable, Callable, Generator, Generic, Iterator, overload
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any, Callable, Generic, Iterator, overload
 from uuid import UUID
 
 from ._arguments import Duration, Key, Tick, integer, schedule, seconds
-from ._async_owner import AsyncOwner
 from ._connection.secret import new_writer
+from ._current import Function
 from ._fleet.member import Member
 from ._fleet.roster import locate
-from ._join import AsyncShard, Fleet, Joining, Shard, start
+from ._handles import Handle, Leader, leading, repeating
+from ._join import Fleet, Shard, start
 from ._lease.campaign import acquire, claim
-from ._lease.job import Calls
+from ._lease.job import Calls, warn_of_overtaking
 from ._lease.session_state import SessionState
-from ._logger import describe, warn
-from ._owner import AsyncPsycopg, Connection, Owner, Psycopg
-from ._runtime import Tasks, Threads, finish
+from ._owner import Connection, Owner, Psycopg
+from ._owning import Owning
+from ._runtime import Result, Threads, finish
 from ._transaction.job_steps import JobSteps
 from ._transaction.owner_calls import Ownership
+
+if TYPE_CHECKING:
+    from typing_extensions import ParamSpec
+    Arguments = ParamSpec("Arguments")
 
 OnOvertaken = Callable[[int], object]
 """Gets the later tick that made `Session.once` skip a job."""
@@ -36,8 +41,7 @@ async def is_due(ownership: Ownership, wait: Duration | None,
     if answer.get("state") == "overtaken":
         if on_overtaken is None:
             assert ownership.job
-            warn("skipped tick %s of %s, because the later tick %s is done",
-                 ownership.job.calls.tick, describe(*ownership.lease.name), answer["tick"])
+            warn_of_overtaking(ownership.lease.name, ownership.job.calls.tick, answer)
         elif inspect.isawaitable(result := on_overtaken(int(answer["tick"]))) and awaits:
             await result
     return bool(answer["owned"])
@@ -82,8 +86,8 @@ class Session(Generic[Connection]):
         self.close()
 
     def close(self) -> None:
-        """Leaves every fleet, releases every key, and closes the connections. Each call that is
-        waiting for a key raises RuntimeError."""
+        """Stops every handle, leaves every fleet, releases every key, and closes the connections.
+        Each call that is waiting for a key raises RuntimeError."""
         finish(self._state.close())
 
     def acquire(self, namespace: str, key: Key, wait: Duration | None = None,
@@ -168,6 +172,73 @@ class Session(Generic[Connection]):
         else:
             yield None
 
+    @overload
+    def owning(self, namespace: str, key: Key, *, wait: Duration | None = ...,
+               max_hold: Duration | None = ..., min_interval: None = ...
+               ) -> Callable[[Function], Function]: ...
+
+    @overload
+    def owning(self, namespace: str, key: Key, *, wait: Duration | None = ...,
+               max_hold: Duration | None = ..., min_interval: Duration
+               ) -> Callable[[Callable[Arguments, Result]], Callable[Arguments, Result | None]]: ...
+
+    def owning(self, namespace: str, key: Key, *, wait: Duration | None = 0,
+               max_hold: Duration | None = None, min_interval: Duration | None = None
+               ) -> Callable[[Any], Any]:
+        """Returns a decorator that runs each call of a function in the block of `Session.acquire`.
+        With `follow_owner`, that fences the function's queries. A call that is already inside a
+        block of its key joins that owner, unless it has `min_interval`.
+
+        Args:
+            namespace: The group of keys, 1 to 255 bytes. It need not be created first.
+            key: A format for `str.format`, whose fields name the function's parameters, as in
+                `"{order_id}"` or `"{order.id}"`.
+            wait: Seconds to wait for the key and for the database. None means no limit.
+            max_hold: Seconds after which the lease is no longer renewed. None means no limit.
+            min_interval: Makes each call a job of `Session.once`. The call returns None, without
+                running the function, if the key is busy or the last successful run began less than
+                this many seconds ago.
+
+        Raises:
+            Contended: from a call, if the key is still taken after `wait`. With `min_interval`,
+                only during the wait after a failover.
+            TypeError: for a generator, an async function, or a field that names no parameter. From
+                a call, if a field is no str, int, UUID, date or Decimal, nor an Enum of those.
+        """
+        return Owning(self._state, namespace, key, wait, max_hold, min_interval).decorate
+
+    def leader(self, namespace: str, key: Key,
+               work: Callable[[Owner[Connection]], object] | None = None) -> Leader[Connection]:
+        """Returns a handle that campaigns for a key in the background, and again after each loss.
+        Use it in a with statement, or call `Handle.start`.
+
+        Args:
+            namespace: The group of keys, 1 to 255 bytes. It need not be created first.
+            key: The key to own, 1 to 1,024 bytes.
+            work: Is called with the owner at the start of each term. If it returns, the term goes
+                on. If it raises, the key is released. It must end when the key is lost.
+        """
+        return Leader(leading(self._state, namespace, key, work))
+
+    def every(self, namespace: str, key: Key, period: Duration,
+              work: Callable[[Owner[Connection], int], object], *,
+              max_hold: Duration | None = None) -> Handle:
+        """Returns a handle that runs a job once in each period, in one of the processes that have
+        such a handle. Use it in a with statement, or call `Handle.start`.
+
+        Only the present period's job runs, also at the start. A failed run is retried until the
+        period ends, which repeats what it had committed, unless it has called `Owner.finish`.
+
+        Args:
+            namespace: The group of keys, 1 to 255 bytes. It need not be created first.
+            key: The job's name, 1 to 1,024 bytes.
+            period: Whole seconds. Periods count from 1970 by the database's clock, so those of
+                `"1d"` begin at midnight UTC.
+            work: Is called with the owner and the tick: the period's start in Unix seconds.
+            max_hold: Seconds after which a run's lease is no longer renewed. None means no limit.
+        """
+        return Handle(repeating(self._state, namespace, key, period, work, max_hold))
+
     def join(self, namespace: str, shards: int,
              work: Callable[[Shard[Connection]], object] | None = None, drain: Duration = 10,
              warmup: Duration = 10) -> Fleet[Connection]:
@@ -216,103 +287,3 @@ class Session(Generic[Connection]):
             SetupError: if the fleet has another number of shards.
         """
         return finish(locate(self._state, namespace, shards, key))
-
-
-class Acquiring(Generic[Connection]):
-    """The result of `AsyncSession.acquire` and `AsyncSession.claim`. Use it in `async with`, which
-    gives an `AsyncOwner` and releases the key at the end. Or await it, and release the key
-    yourself."""
-
-    def __init__(self, ownership: Ownership, get: Callable[[], Awaitable[object]]) -> None:
-        self._lease, self._get = ownership.lease, get
-        self._owner: AsyncOwner[Connection] = AsyncOwner._of(ownership)
-
-    def __await__(self) -> Generator[Any, None, AsyncOwner[Connection]]:
-        return self.__aenter__().__await__()
-
-    async def __aenter__(self) -> AsyncOwner[Connection]:
-        if self._lease.me:
-            raise RuntimeError("an owner acquires only once; ask the session again")
-        await self._get()
-        return self._owner
-
-    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        await self._owner.__aexit__(kind, error, traceback)
-
-
-class AsyncSession(Generic[Connection]):
-    """`Session` for asyncio. A task renews the leases, so they are lost if the event loop is
-    blocked for too long.
-
-    Args:
-        connect: Returns an awaitable of a new psycopg.AsyncConnection each time it is called.
-    """
-
-    @overload
-    def __init__(self, connect: Callable[[], Awaitable[Connection]], lease: Duration = ...,
-                 label: str | None = ..., *, max_stall: Duration | None = ...) -> None: ...
-
-    @overload
-    def __init__(self: AsyncSession[AsyncPsycopg], connect: Callable[[], Awaitable[AsyncPsycopg]],
-                 lease: Duration = ..., label: str | None = ..., *,
-                 max_stall: Duration | None = ...) -> None: ...
-
-    def __init__(self, connect: Callable[[], Awaitable[Connection]],  # type: ignore[misc]
-                 lease: Duration = 30, label: str | None = None, *,
-                 max_stall: Duration | None = None) -> None:
-        self._state = SessionState(connect, Tasks, lease, label, max_stall)
-
-    async def __aenter__(self) -> AsyncSession[Connection]:
-        await self._state.open()
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        await self.close()
-
-    async def close(self) -> None:
-        """`Session.close` for asyncio."""
-        await self._state.close()
-
-    def acquire(self, namespace: str, key: Key, wait: Duration | None = None,
-                max_hold: Duration | None = None) -> Acquiring[Connection]:
-        """`Session.acquire` for asyncio. Await the result, or use it in `async with`."""
-        ownership = Ownership(self._state, namespace, key, max_hold)
-        return Acquiring(ownership, lambda: acquire(ownership, seconds("wait", wait)))
-
-    def claim(self, namespace: str, key: Key, epoch: int, max_hold: Duration | None = None,
-              writer: str | UUID | None = None) -> Acquiring[Connection]:
-        """`Session.claim` for asyncio. Await the result, or use it in `async with`."""
-        writer = new_writer(writer)
-        ownership = Ownership(self._state, namespace, key, max_hold)
-        return Acquiring(ownership, lambda: claim(ownership, integer("epoch", epoch), writer))
-
-    @asynccontextmanager
-    async def once(self, namespace: str, key: Key, tick: Tick | None = None,
-                   wait: Duration | None = None, max_hold: Duration | None = None, *,
-                   min_interval: Duration | None = None, on_overtaken: OnOvertaken | None = None
-                   ) -> AsyncIterator[AsyncOwner[Connection] | None]:
-        """`Session.once` for asyncio. `on_overtaken` may be an async function."""
-        job = JobSteps(Calls(*schedule(tick, min_interval)))
-        ownership = Ownership(self._state, namespace, key, max_hold, job)
-        if await is_due(ownership, wait, on_overtaken):
-            async with AsyncOwner[Connection]._of(ownership) as owner:
-                yield owner
-        else:
-            yield None
-
-    def join(self, namespace: str, shards: int,
-             work: Callable[[AsyncShard[Connection]], Awaitable[object]] | None = None,
-             drain: Duration = 10, warmup: Duration = 10) -> Joining[Connection]:
-        """`Session.join` for asyncio. Await the result, or use it in `async with`.
-
-        Args:
-            work: An async function, which runs as a task for each shard that the member gains. The
-                task is cancelled if it outlasts the drain, or if the shard is lost by a stall. An
-                error is handled as in `Session.join`.
-        """
-        return Joining(Member(self._state, namespace, shards, work, drain, warmup,
-                              AsyncShard._of_held))
-
-    async def locate(self, namespace: str, shards: int, key: Key) -> str | None:
-        """`Session.locate` for asyncio."""
-        return await locate(self._state, namespace, shards, key)

@@ -1,4 +1,5 @@
 """Reads the Python client with griffe. Its docstrings have sections in Google's style."""
+import re
 from pathlib import Path
 from typing import Any, Iterator
 
@@ -7,7 +8,8 @@ from entry import Entry, call
 
 # Users meet these in signatures, although the package does not export them.
 UNEXPORTED = ["_arguments.Duration", "_arguments.Key", "_arguments.Tick", "_session.OnOvertaken",
-              "_join.Admission", "_session.Acquiring", "_join.Joining"]
+              "_join.Admission", "_async_session.Acquiring", "_join.Joining",
+              "_transaction.block.Using"]
 
 
 def sections(thing: Any, kind: str) -> list[Any]:
@@ -84,4 +86,4 @@ def entries(folder: Path) -> list[Entry]:
         return package[path].final_target if package[path].is_alias else package[path]
 
     return [entry for path in [*exported, "__version__", *UNEXPORTED] for entry in with_members(
-        find(path), find(path.replace("Async", "").replace("_async", "")), set(exported))]
+        find(path), find(re.sub("^Async|_async$", "", path)), set(exported))]

@@ -8,9 +8,10 @@ from functools import partial
 from typing import Any, Callable
 
 from .._clock import now
+from .._current import unfenced
 from .._runtime import GiveUp, Runtime, Threads, wake
 from .._timing import hanging_connect_pause
-from .connection import Connection, is_a
+from .connection import GUARD, Connection, is_a
 from .hosts import Hosts, Options
 from .postgresql import discard
 
@@ -57,6 +58,8 @@ class ConnectCalls:
             raise TypeError("use AsyncSession, AsyncOwner or lead_async if connect returns an"
                             " awaitable, and Session, Owner or lead otherwise")
         db = await self.runtime.result(db)
+        if guard := getattr(db, GUARD, None):
+            guard.remove()
         if db is not None and any(db is one.db for one in self.first_two):
             raise TypeError("connect must return a new connection each time it is called")
         if is_a(db, "psycopg", "AsyncConnection" if awaits else "Connection") or (
@@ -82,7 +85,8 @@ class ConnectCalls:
                     call = Call()
                 if call.began == math.inf and now() >= self.next_call_at():
                     call.began = now()
-                    call.task = self.runtime.spawn(partial(self.run, call))
+                    with unfenced():  # `connect` may use a hooked connection
+                        call.task = self.runtime.spawn(partial(self.run, call))
                 await self.runtime.sleep(min(end - now(), 0.25), self.sleepers,
                                          lambda: self.arrived or call.error or call.has_served)
         except BaseException:

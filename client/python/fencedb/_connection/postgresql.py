@@ -26,7 +26,7 @@ SETUP = {"58P01": f"the server cannot find Fence's library; {INSTALL}",
          "42501": "this role may not write the namespace{}; as an administrator, run"
                   " SELECT fence.fence_grant_writer(role, namespace)"}
 READ_ONLY = "the connection is read-only; connect to the primary, without a read-only default"
-IDLE, ACTIVE, INTRANS, INERROR = range(4)  # libpq's transaction status
+IDLE, ACTIVE, INTRANS, INERROR, BROKEN = range(5)  # libpq's transaction status
 BOOL, BYTEA, INT8, JSONB = 16, 17, 20, 3802
 FATAL_ERROR, PIPELINE_SYNC = 7, 10  # libpq's result status
 CANNOT_EVICT = "01Z01"

@@ -51,6 +51,8 @@ RECORD = Read("SELECT CAST(epoch AS text), CAST(writer AS text) FROM oplog_metad
               " WHERE namespace = ? AND key = ?")
 REMAINING = Read("SELECT remaining_ms FROM fence_leases WHERE namespace = ? AND key = ?"
                  " AND epoch = ?")
+CLOCK = Read("SELECT CAST((julianday('now') - 2440587.5) * 86400000 AS integer)",
+             "SELECT floor(extract(epoch FROM clock_timestamp()) * 1000)::int8")  # in Unix ms
 OPEN = Sql("SELECT fence_acquire(?, ?, 0)")
 
 # A fleet's keys, the oldest first. Those of its members sort after those of its shards.
@@ -97,6 +99,25 @@ BACKEND = Read("", "SELECT pg_backend_pid()::int8, txid_current()")
 ASSERT_WITH_BACKEND = Sql("", "SELECT pg_backend_pid()::int8, txid_current(),"
                               " fence.fence_assert(?, ?, ?, ?)::text")
 ASSERT_WITH_ID = Sql("", "SELECT fence.fence_assert(?, ?, ?, ?)::text, txid_current()")
+# A read-only transaction gets no row. A driver's flag would miss a SET TRANSACTION or a standby.
+ASSERT_IF_WRITABLE, STEP_IF_WRITABLE = (
+    Sql("", f"SELECT pg_backend_pid()::int8, txid_current(), fence.{call}::text"
+            " WHERE current_setting('transaction_read_only') = 'off'")
+    for call in ("fence_assert(?, ?, ?, ?)", "fence_step(?, ?, ?, ?, ?)"))
+# Whether a backend's transaction has written, apart from its assertions. Each of those takes a
+# transaction ID, so only the locks tell. A table that it has created or dropped may have no row.
+HAS_WRITTEN = Read("", "SELECT EXISTS (SELECT FROM pg_catalog.pg_locks AS l"
+                       " LEFT JOIN pg_catalog.pg_class AS c ON c.oid = l.relation"
+                       " WHERE l.pid = ? AND l.locktype IN ('relation', 'object')"
+                       " AND l.mode NOT IN ('AccessShareLock', 'RowShareLock')"
+                       " AND (c.relkind IN ('i', 'S', 't') OR c.relname = 'assertion'"
+                       " AND c.relnamespace = to_regnamespace('fence_internal')) IS NOT TRUE)")
+# The label and epoch of the first known owner after an epoch, whether or not it still is one.
+SUCCESSOR = Read("", "SELECT next_label, next_epoch FROM fence.fence_history"
+                     " WHERE namespace = ? AND key = ? AND next_epoch > ?"
+                     " UNION ALL SELECT label, epoch FROM fence.fence_candidates"
+                     " WHERE namespace = ? AND key = ? AND position = 0 AND epoch > ?"
+                     " ORDER BY 2 LIMIT 1")
 # These fail in any later transaction, on PostgreSQL with 22P02. Plain SQL has no RAISE.
 SAME_TRANSACTION = Read("", "SELECT CASE WHEN txid_current() = ? THEN '0'"
                             " ELSE 'the transaction of fencedb has ended early' END::int8")

@@ -5,9 +5,11 @@ from functools import partial
 
 from .._clock import now
 from .._connection.transient_errors import has_transient_cause
+from .._current import only_within
 from .._errors import UnknownOutcome
 from .._lease.work_pause import NO_PAUSE, doubled_pause, has_full_disk, kept_pause
 from .._logger import summary
+from .._transaction.block import Block
 from .member import WRONG_WORK, Member
 from .shard import HeldShard
 
@@ -18,7 +20,8 @@ def hold(member: Member, shard: HeldShard) -> None:
     works = member.work is not None and not member.must_leave() and shard.admit(member)
     member.held[shard.number] = member.latest[shard.number] = shard
     if works:
-        shard.task = member.runtime.spawn(partial(serve, member, shard))
+        with only_within(()):
+            shard.task = member.runtime.spawn(partial(serve, member, shard))
 
 
 async def serve(member: Member, shard: HeldShard) -> None:
@@ -26,15 +29,16 @@ async def serve(member: Member, shard: HeldShard) -> None:
     shard.lease.progress.worker, began = member.runtime.me(), now()
     member.working.add(shard)
     try:
-        result = member.work(shard.public)
-        if inspect.isawaitable(result) == member.runtime.awaits and not (
-                inspect.isgenerator(result) or inspect.isasyncgen(result)):
-            await member.runtime.result(result)
-            member.pauses.pop(shard.number, None)
-        else:
-            if inspect.iscoroutine(result):
-                result.close()
-            member.fail(TypeError(WRONG_WORK))
+        async with Block(shard.ownership, shard.public):
+            result = member.work(shard.public)
+            if inspect.isawaitable(result) == member.runtime.awaits and not (
+                    inspect.isgenerator(result) or inspect.isasyncgen(result)):
+                await member.runtime.result(result)
+            else:
+                if inspect.iscoroutine(result):
+                    result.close()
+                member.fail(TypeError(WRONG_WORK))
+        member.pauses.pop(shard.number, None)
     except BaseException as error:
         member.pauses[shard.number] = kept_pause(member.pauses.get(shard.number, NO_PAUSE), began,
                                                  member.interval)

@@ -4,6 +4,7 @@ from __future__ import annotations
 import json
 import logging
 import math
+from contextvars import ContextVar
 from functools import partial
 from typing import Any
 from uuid import UUID
@@ -30,10 +31,16 @@ from .states import Lease
 DETAIL: dict[str, Any] = dict.fromkeys((
     "code", "namespace", "key", "asserted_epoch", "stored_epoch", "asserted_writer",
     "stored_writer", "already_stored", "deleted", "label", "remaining_ms"))
+# The owners whose blocks have ended in this context while a hooked transaction was open.
+outlasted: ContextVar[tuple[Candidate, ...]] = ContextVar("fencedb_outlasted", default=())
+IN_TRANSACTION = "the caller's open transaction holds it until it ends"
 
 
 class Candidate:
     """The part of an owner that a campaign or a claim fills in."""
+
+    is_of_handle = False
+    outlasted_in: int | None = None  # the process whose hooked transactions will release the key
 
     def __init__(self, session: SessionState, namespace: str, key: Key,
                  max_hold: Duration | None = None, job: Job | None = None) -> None:
@@ -82,12 +89,14 @@ async def claim(candidate: Candidate, epoch: int, writer: str | UUID | None) -> 
         raise UnknownOutcome(str(error)) if isinstance(error, Unconfirmed) else error
 
 
-async def acquire(candidate: Candidate, wait: float, has_led: bool = False) -> Answer:
-    """Returns the last poll's answer. The key is then owned, unless the owner's job is not due.
+async def acquire(candidate: Candidate, wait: float, has_led: bool = False,
+                  give_up: GiveUp = never) -> Answer:
+    """Returns the last poll's answer. The key is then owned, unless the owner's job is not due
+    or `give_up()` holds.
 
     Once a campaign has been answered, no error of the database ends the call. `lead` carries that
     from term to term by passing `has_led`, and needs to keep nothing else."""
-    campaign = Campaign(candidate, wait, has_led)
+    campaign = Campaign(candidate, wait, has_led, give_up)
     try:
         return await campaign.run()
     except BaseException as error:
@@ -137,20 +146,24 @@ class Campaign:
                 raise refusal
             failure = deadlock = None
             try:
-                await self.session.connect()
+                await self.session.connect(self.give_up)
                 if not polled and not await self.clear_own_traces():
-                    deadlock = "the caller's open transaction holds it until it ends"
+                    deadlock = IN_TRANSACTION
                 else:
                     await twice(self.poll)
                     if self.answer["owned"] or self.answer.get("state") in ("done", "overtaken"):
                         return self.answer
                     if not polled and self.endless and self.is_held_by_caller():
                         deadlock = "this thread or task already holds it"
+                    elif not polled and self.is_outlasted_by_caller():
+                        deadlock = IN_TRANSACTION
                     polled = True
             except Exception as error:
                 self.locked = is_locked(error) or isinstance(error, Locked)
                 if not self.outlasts(failure := error):
                     raise self.session.final(error)
+            if self.give_up():
+                return {"owned": False}
             if deadlock:
                 raise await self.contended(deadlock)
             if now() >= self.end:
@@ -168,7 +181,7 @@ class Campaign:
                 moved_at = now()
             pause = min(max((now() - moved_at) / 10, 0.002 * position, 0.05 * bool(failure)), 0.5)
             await self.session.runtime.sleep(min(pause, self.end - now()), self.session.sleepers,
-                                             lambda: self.session.closed)
+                                             lambda: self.session.closed or self.give_up())
 
     def outlasts(self, error: Exception) -> bool:
         """Whether another poll follows this error, if the wait has time left."""
@@ -182,7 +195,8 @@ class Campaign:
         return isinstance(error, Refused) and bool(self.answer.get("owned"))
 
     def log_waiting(self, failure: Exception | None) -> None:
-        is_standby = self.candidate.lease.standing and not self.answer.get("failover")
+        is_standby = (self.candidate.lease.standing or self.candidate.is_of_handle) and not (
+            self.answer.get("failover"))
         fields = {"label": self.session.label, "namespace": self.name[0], "key": self.name[1]}
         log_event(logging.INFO if is_standby else logging.WARNING, "waiting", fields,
                   "waiting for %s: %s", describe(*self.name), self.obstacle(failure))
@@ -268,6 +282,11 @@ class Campaign:
         return any(one.name == self.name and one.holder == me and not one.loss()
                    for session in all_sessions() if session.pool.place == self.pool.place
                    for one in list(session.renewal.leases))
+
+    def is_outlasted_by_caller(self) -> bool:
+        return any(one.outlasted_in and one.lease.name == self.name
+                   and one.lease.holder == self.session.runtime.me()
+                   and one.session.pool.place == self.pool.place for one in outlasted.get())
 
     async def clear_own_traces(self) -> bool:
         """Keeps this process from waiting for a lease of its own that it meant to end. False if

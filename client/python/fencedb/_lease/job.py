@@ -5,9 +5,15 @@ import json
 from typing import Any, Awaitable, Callable
 
 from .._connection import statements as sql
+from .._logger import describe, warn
 
 FAILED = "failed"  # the step that never counts
 Answer = dict[str, Any]
+
+
+def warn_of_overtaking(name: tuple[str, str], tick: int | None, answer: Answer) -> None:
+    warn("skipped tick %s of %s, because the later tick %s is done", tick, describe(*name),
+         answer["tick"])
 
 
 class Calls:

@@ -1,18 +1,21 @@
 """What the leases of a session share. _session.py offers it with and without asyncio."""
 from __future__ import annotations
 
+import asyncio
+import concurrent.futures
 import math
 import os
 import weakref
+from contextlib import suppress
 from functools import partial
-from typing import Any, Callable
+from typing import Any, Callable, Coroutine
 
 from .._arguments import Duration, label_text, lease_seconds, stall_seconds
 from .._clock import now
 from .._connection.pool import Pool
 from .._connection.transient_errors import is_of_database, is_transient
 from .._errors import ConnectionLost, ReadOnly, SetupError
-from .._runtime import GiveUp, Runtime, never, wake
+from .._runtime import GiveUp, Runtime, Wait, never, running_loop, wake
 from .renewal import Renewal
 from .stall_watch import StallWatch
 from .states import Lease, Settings
@@ -66,8 +69,9 @@ class SessionState:
         self.opening = self.runtime.Gate()
         self.settings: Settings | None = None  # known once it has connected
         self.closed = False
-        self.sleepers: list[Callable[[], object]] = []  # the campaigns
+        self.sleepers: list[Callable[[], object]] = []  # the campaigns and handles
         self.members: set[Any] = set()  # of fleets, until they have left
+        self.handles: set[Any] = set()  # of leaders and periodic jobs, until they have stopped
         sessions[id(self)] = weakref.ref(self, partial(forget, id(self), self.renewal))
 
     def require_open(self) -> None:
@@ -108,12 +112,26 @@ class SessionState:
         """False if the release was left to the background."""
         return not self.renewal.drop(lease) or await self.releases.release(lease, at_once)
 
-    async def leave_fleets(self) -> None:
-        members = list(self.members)
-        for member in members:  # they drain side by side
-            member.start_leaving()
-        for member in members:
-            await member.leave()
+    async def call_from_anywhere(self, call: Callable[[], Coroutine[Any, Any, Any]],
+                                 wait: Wait | None) -> Any:
+        """For a hook, which may run outside the session's event loop, or block it. Returns None if
+        it cannot wait for the result."""
+        if not (loop := self.renewal.loop):
+            return await call()
+        if wait and (loop is running_loop() or not loop.is_running()):
+            return await wait(call())
+        if loop.is_running():
+            future = asyncio.run_coroutine_threadsafe(call(), loop)
+            with suppress(concurrent.futures.TimeoutError, concurrent.futures.CancelledError):
+                return future.result(0 if loop is running_loop() else self.pool.deadline)
+        return None
+
+    async def leave_all(self, members_and_handles: set[Any]) -> None:
+        leaving = list(members_and_handles)
+        for one in leaving:  # they drain side by side
+            one.start_leaving()
+        for one in leaving:
+            await one.leave()
 
     async def close(self) -> None:
         self.closed, reachable = True, True
@@ -121,7 +139,7 @@ class SessionState:
         try:
             self.renewal.follow_loop()
             try:
-                await self.leave_fleets()
+                await self.leave_all(self.members | self.handles)
             finally:
                 for lease in list(self.renewal.leases):
                     reachable &= await self.give_up(lease, at_once=reachable)

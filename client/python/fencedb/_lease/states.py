@@ -151,6 +151,12 @@ class Lease:
             self.announce_end()
         return error
 
+    def stop(self, reason: str) -> None:
+        """Tells the work to end, as a loss does. The release follows when it has ended."""
+        if self.state is State.HELD and self.error is None:
+            self.error = Refused(reason)
+            self.announce_end()
+
     def announce_end(self) -> None:
         if self.shard and self.shard.opened.get(self.name) is self:
             self.shard.opened.pop(self.name, None)

@@ -6,6 +6,7 @@ import threading
 from typing import Any, Callable
 
 from .._clock import now
+from .._current import unfenced
 from .._logger import describe, logger
 from .._runtime import Tasks, wake
 from .._signals import Interrupter
@@ -21,8 +22,10 @@ class Stuck(BaseException):
 class StuckWorkWatch:
     """For one term. It watches from a thread or task of its own."""
 
-    def __init__(self, session: SessionState, lease: Lease, interrupter: Interrupter) -> None:
-        self.session, self.lease = session, lease
+    def __init__(self, session: SessionState, lease: Lease, interrupter: Interrupter,
+                 is_of_handle: bool) -> None:
+        self.session, self.lease, self.is_of_handle = session, lease, is_of_handle
+        self.is_limited = session.max_stall < math.inf
         self.runtime, self.interrupter = session.runtime, interrupter
         self.ended = self.abandoned = self.cancelled = self.is_wrong_kind = False
         self.stuck: Stuck | None = None  # once it has been raised in the work
@@ -30,11 +33,13 @@ class StuckWorkWatch:
         self.ending = threading.Lock()  # so that no signal is sent after the work has ended
 
     async def run(self, work: Callable[[], Any]) -> Any:
-        if self.session.max_stall == math.inf:
+        if not self.is_limited and not self.is_of_handle:
             return await self.call(work)
         try:
-            self.runtime.spawn(self.watch)
-            return await (self.call_in_task(work) if self.runtime.awaits else self.call(work))
+            with unfenced():  # a log handler may write to the database
+                self.runtime.spawn(self.watch)
+            in_task = self.runtime.awaits and self.is_limited
+            return await (self.call_in_task(work) if in_task else self.call(work))
         finally:
             with self.ending:
                 self.ended = True
@@ -85,6 +90,9 @@ class StuckWorkWatch:
             return
         if self.task:
             self.cancelled = self.task.cancel()
+        while self.is_of_handle and await self.outlasts(self.session.seconds):
+            logger.error("the work for %s has not ended since the key was lost; this process"
+                         " campaigns again when it ends", describe(*self.lease.name))
         if not await self.outlasts(self.session.seconds):
             return
         logger.error("the work for %s has not ended since the key was lost, so this process cannot"
@@ -108,7 +116,8 @@ class StuckWorkWatch:
             while session.releases.is_releasing(lease) and not session.pool.sqlite:
                 if not await self.outlasts(session.renewal.pause):
                     return False
-        return await self.outlasts(0 if lease.progress.stalled else session.max_stall)
+        return await self.outlasts(0 if lease.progress.stalled or not self.is_limited
+                                   else session.max_stall)
 
     async def outlasts(self, seconds: float) -> bool:
         """Whether the work still runs after that time."""

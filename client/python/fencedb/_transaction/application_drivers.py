@@ -53,7 +53,7 @@ class Joined:
             with db.cursor(cursor_factory=sys.modules["psycopg2.extensions"].cursor) as cursor:
                 # It puts the values into the text, and an error quotes the line that is at fault.
                 cursor.execute(text.replace("%s", "\n%s\n"), values)
-                return first(cursor.fetchall())
+                return first(cursor.fetchall()) if cursor.description else None
         import psycopg  # plain cursors, whatever factories the connection has
         rows_as, selects = psycopg.rows.tuple_row, text.startswith(("SELECT", "WITH"))
         if isinstance(db, psycopg.AsyncConnection):

@@ -4,7 +4,6 @@ A broken connection no longer tells whether its transaction had ended. Nor can t
 it may be down, and after a crash it gives the transaction's ID to another."""
 from __future__ import annotations
 
-import re
 from functools import lru_cache
 from typing import Any
 
@@ -12,21 +11,7 @@ from .._connection.connection import ENDED, Connection
 from .._connection.transient_errors import driver_error, has_transient_cause, one_line
 from .._errors import ConnectionLost, FenceError, UnknownOutcome
 from .._lease.work_pause import has_full_disk
-
-# These must come before an assertion, or need none.
-CONTROL = re.compile(r"(?:\s|--.*\n|/\*(?:[^*]|\*(?!/))*\*/)*(?:(?P<commit>COMMIT|END)"
-                     r"|(?P<undo>ROLLBACK|ABORT)(?P<partly>\s+(?:\w+\s+)?TO)?"
-                     r"|BEGIN|START|SET\s+TRANSACTION)\b(?P<more>[^;]*;\s*\S)?", re.I)
-LATER_COMMIT = re.compile(r";\s*(?:COMMIT\b|END\s*;?\s*\Z)", re.I)
-
-
-def text_of(query: Any, db: Any) -> str:
-    """A query in any of psycopg's forms. Of a template, only the text before its first value."""
-    if isinstance(query, str):
-        return query
-    if hasattr(query, "interpolations"):
-        return str(query.strings[0])
-    return str(query if isinstance(query, bytes) else query.as_bytes(db), "latin1")
+from .control import Kind, controls_in
 
 
 def final_after_commit(error: Exception) -> Exception:
@@ -78,8 +63,7 @@ def watched(base: Any) -> type:
     class Cursor(base):  # type: ignore[misc]
         def execute(self, query: Any, *rest: Any, **options: Any) -> Any:
             if watch := getattr(self.connection, "_fence_watch", None):
-                control = CONTROL.match(text := text_of(query, watch.db))
-                if control and control["commit"] or LATER_COMMIT.search(text):
+                if any(one.kind is Kind.COMMIT for one in controls_in(query, watch.db)):
                     watch.note_commit()
             return super().execute(query, *rest, **options)
     return Cursor

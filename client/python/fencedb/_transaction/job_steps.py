@@ -5,6 +5,10 @@ from .._connection.statements import Run
 from .._lease.job import FAILED, Calls, Job
 
 
+class Committed(str):
+    """A step whose COMMIT a hook has seen."""
+
+
 class JobSteps(Job):
     def __init__(self, calls: Calls) -> None:
         super().__init__(calls)
@@ -25,6 +29,17 @@ class JobSteps(Job):
         for entry in sent:
             self.steps.pop(entry, None)
         return xid
+
+    def replace(self, earlier: list[object], committed: str) -> None:
+        self.steps[object()] = Committed(committed)
+        for entry in earlier:
+            self.steps.pop(entry, None)
+
+    def has_failed(self) -> bool:
+        return FAILED in self.steps.copy().values()
+
+    def may_have_failed(self, entries: list[object]) -> bool:
+        return any(not isinstance(self.steps.get(one, Committed()), Committed) for one in entries)
 
     async def finish(self, run: Run, me: tuple[Any, ...]) -> None:
         await self.calls.finish(run, me, None)

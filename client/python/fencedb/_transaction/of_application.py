@@ -17,6 +17,7 @@ from .._lease.states import State
 from .application_drivers import Joined, join_transaction
 from .job_steps import JobSteps
 from .of_owner import doubted, in_doubt
+from .outlasting import forget_ended, open_writers, pass_mark, pass_release
 from .owner_calls import Ownership
 
 OUTDATED = ("the SQLite file is locked, or has changed since this transaction first read it;"
@@ -85,6 +86,7 @@ async def leave(ownership: Ownership, error: BaseException | None) -> None:
     if lease.state is State.INHERITED:
         return
     try:
+        await forget_ended(ownership)
         if error is None and (lease.state is not State.RELEASED or ownership.job):
             await end_normally(ownership)
         elif isinstance(error, Exception) and (ownership.joined or ownership.wrapped):
@@ -92,6 +94,7 @@ async def leave(ownership: Ownership, error: BaseException | None) -> None:
                 if is_disconnect(error) and not await was_aborted(ownership):
                     raise doubted(lease.error or explained)
                 raise explained
+        await pass_release(ownership, error)
     finally:
         await ownership.give_up(at_once=not ownership.session.pool.may_block_itself() or not (
             ownership.connection or any(one.may_be_open() for one in ownership.joined)))
@@ -111,16 +114,22 @@ async def was_aborted(ownership: Ownership) -> bool:
 async def end_normally(ownership: Ownership) -> None:
     if ownership.connection and not ownership.job:
         return
+    hooked = [one.txid for one in list(ownership.assertions)]
+    writers = await open_writers(ownership) if ownership.job else []
     still_open = [one for one in ownership.joined if one.may_be_open() and (
-        one.sqlite or one.xid and await status(ownership, one) == "in progress")]
-    if len(still_open) > 1 or ownership.connection:
+        one.sqlite or one.xid and one.xid not in hooked
+        and await status(ownership, one) == "in progress")]
+    if len(still_open) + len(writers) > 1 or ownership.connection:
         raise FenceError("the block ended with several transactions open, or the owner's own;"
                          " end them inside it")
     inside = still_open[0] if still_open else None
     if inside:
         ownership.require_key()
     if ownership.job:
-        await conclude(ownership, ownership.job, inside)
+        if writers:
+            pass_mark(ownership, ownership.job, writers[0])
+        else:
+            await conclude(ownership, ownership.job, inside)
         ownership.job = None  # also for an enclosing with statement
     if inside:
         await release_in(ownership, inside)

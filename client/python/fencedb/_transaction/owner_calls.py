@@ -2,7 +2,7 @@
 from __future__ import annotations
 
 import math
-from typing import Any, Sequence
+from typing import TYPE_CHECKING, Any, Sequence
 
 from .._arguments import Duration, timeout_seconds
 from .._connection import statements as sql
@@ -16,6 +16,9 @@ from .._lease.states import State
 from .application_drivers import Joined
 from .early_end import was_closed
 from .job_steps import JobSteps
+
+if TYPE_CHECKING:
+    from .assertion import CurrentAssertion
 
 
 def require_transaction(connection: Connection) -> None:
@@ -31,9 +34,14 @@ class Ownership(Candidate):
     job: JobSteps | None
     connection: Connection | None = None  # of its own open transaction
     joined: Sequence[Joined] = ()  # the application's last transaction, and any still open
-    wrapped = False
+    wrapped = False  # a wrapped pool or a hook has been used for it
+    has_asked_for_successor = False
     turns: Any = None  # in a fleet, its ConnectionLimit
     cancel: Message | None = None  # for its last transaction, if that `may_cancel`
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self.assertions: set[CurrentAssertion] = set()  # in open transactions of hooked connections
 
     def may_cancel(self) -> bool:
         """Whether a cut also cancels the statement on PostgreSQL, which would not notice it."""
@@ -114,8 +122,11 @@ class Ownership(Candidate):
         query, values = ((sql.CHECK, lease.me) if pool.sqlite else
                          (sql.RENEW, (*lease.me, lease.shortest_ms())))
         try:
-            self.require_key()
-            await twice(lambda: pool.call(query, values, lease.loss))
+            if self.outlasted_in:  # the lease counts as released, but not yet in the database
+                await pool.ask(query, *values)
+            else:
+                self.require_key()
+                await twice(lambda: pool.call(query, values, lease.loss))
         except Exception as error:
             return self.noted(error)
         return None
@@ -129,7 +140,7 @@ class Ownership(Candidate):
                                                               error.detail.get("key")):
             self.lease.lose(error)
         elif is_disconnect(error) or isinstance(error, ConnectionError):
-            await self.probe()  # the usual cause is eviction
-            if isinstance(self.lease.error, Refused):
-                return self.lease.error
+            answer = await self.probe()  # the usual cause is eviction
+            if isinstance(loss := answer if self.outlasted_in else self.lease.error, Refused):
+                return loss
         return error

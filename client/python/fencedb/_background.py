@@ -1,0 +1,222 @@
+"""The thread or task behind a leader's or a periodic job's handle, from its start to its stop."""
+from __future__ import annotations
+
+import asyncio
+import inspect
+import logging
+import math
+from functools import partial
+from typing import Any, Callable
+
+from ._async_owner import AsyncOwner
+from ._clock import now
+from ._connection import statements as sql
+from ._connection.transient_errors import is_transient
+from ._current import only_within
+from ._errors import ConnectionLost, Contended
+from ._lead import AGAIN, Terms
+from ._lease.campaign import acquire
+from ._lease.job import Calls, warn_of_overtaking
+from ._lease.session_state import SessionState
+from ._lease.work_pause import NO_PAUSE, doubled_pause
+from ._logger import describe, log_event, summary, warn
+from ._owner import Owner
+from ._runtime import wake
+from ._signals import Interrupter
+from ._step_down import StepDown
+from ._timing import TERM_INTERVAL
+from ._transaction.hook_django import close_old_connections
+from ._transaction.job_steps import JobSteps
+from ._transaction.owner_calls import Ownership
+
+STOP_TIMEOUT = 10  # seconds
+WRONG_WORK = "work must be an async function under AsyncSession, and a plain one under Session"
+
+
+class Background:
+    def __init__(self, session: SessionState, name: tuple[str, str], work: Any) -> None:
+        self.session, self.runtime, self.name, self.work = session, session.runtime, name, work
+        self.terms = Terms(session, StepDown(describe(*name), Interrupter()), retry=True)
+        self.ownership: Ownership | None = None  # from the start of its latest campaign
+        self.owner: Any = None  # of its latest term or run
+        self.stopped_at = math.inf
+        self.ended = False
+        self.task: Any = None  # under asyncio
+
+    def start(self) -> None:
+        self.session.require_open()
+        self.runtime.loop()  # under asyncio, it raises if no loop runs
+        self.session.handles.add(self)
+        with only_within(()):
+            self.task = self.runtime.spawn(self.run)
+        if self.task:  # it can be cancelled before its first line
+            self.task.add_done_callback(lambda _: self.end())
+
+    def end(self) -> None:
+        self.ended = True
+        self.session.handles.discard(self)
+        wake(self.session.sleepers)
+
+    def is_stopping(self) -> bool:
+        return self.stopped_at < math.inf or self.session.closed
+
+    async def run(self) -> None:
+        try:
+            while not self.is_stopping():
+                began = now()
+                try:
+                    until = await self.take_turn()
+                except Exception as error:
+                    until = began if self.is_stopping() else self.report(error)
+                await self.sleep(max(began + TERM_INTERVAL, until), self.is_stopping)
+        finally:
+            self.end()
+
+    async def take_turn(self) -> float:
+        """One campaign, and the work if it wins. Returns when the next one is due."""
+        raise NotImplementedError
+
+    def report(self, error: Exception) -> float:
+        """For an error of the campaign. Returns when to try again."""
+        session, terms = self.session, self.terms
+        if isinstance(error, ConnectionLost) or is_transient(error):
+            session.pool.outage.failed(self, error)
+            session.pool.outage.forget(self)  # the next campaign's answer ends the outage
+            return now() + terms.interval
+        terms.pause = doubled_pause(terms.pause, terms.interval)
+        log_event(logging.ERROR, "work-failed",
+                  {"label": session.label, "namespace": self.name[0], "key": self.name[1]},
+                  "the campaign for %s has failed, and begins again in %s s: %s",
+                  describe(*self.name), f"{terms.pause[0] * terms.interval:.3g}", summary(error),
+                  exc_info=error)
+        return terms.pause[1]
+
+    async def sleep(self, until: float, done: Callable[[], object]) -> None:
+        while now() < until and not done():  # timers stand still while the machine is suspended
+            await self.runtime.sleep(min(until - now(), 1), self.session.sleepers, done)
+
+    async def campaign(self, ownership: Ownership, until: float) -> dict[str, Any]:
+        self.ownership, ownership.is_of_handle = ownership, True
+        answer = await acquire(ownership, until - now(), give_up=self.is_stopping)
+        if answer["owned"] and (self.is_stopping() or now() >= until):
+            await ownership.give_up()
+            return {"owned": False}
+        if answer["owned"]:
+            self.owner = AsyncOwner._of(ownership) if self.runtime.awaits else Owner._of(ownership)
+        return answer
+
+    async def call_work(self, *arguments: object) -> None:
+        await close_old_connections(self.runtime.awaits)
+        try:
+            result = self.work(self.owner, *arguments)
+            if inspect.isawaitable(result) != self.runtime.awaits:
+                if inspect.iscoroutine(result):
+                    result.close()
+                raise TypeError(WRONG_WORK)
+            await self.runtime.result(result)
+        except (SystemExit, asyncio.CancelledError) as error:
+            # Python 3.10 cannot tell whether this task was cancelled, or one that it awaited.
+            if self.runtime.awaits and (isinstance(error, SystemExit) or getattr(
+                    asyncio.current_task(), "cancelling", lambda: True)()):
+                raise
+            raise RuntimeError(f"the work has raised {error!r}") from error  # it would go unseen
+        finally:
+            await close_old_connections(self.runtime.awaits)
+
+    def start_leaving(self) -> None:
+        if self.stopped_at == math.inf:
+            self.stopped_at = now()
+            wake(self.session.sleepers)
+            self.on_stop()
+
+    def on_stop(self) -> None:
+        """Tells the work that the handle is stopping."""
+
+    async def leave(self, timeout: float = STOP_TIMEOUT) -> None:
+        """The key is released after the work has ended, or else after `timeout`."""
+        if self not in self.session.handles:  # it has ended, or belongs to the parent process
+            return
+        if self.ownership and self.ownership.lease.progress.worker == self.runtime.me():
+            self.stopped_at = now()  # the work cannot wait for itself
+            return
+        self.start_leaving()
+        try:
+            await self.sleep(self.stopped_at + timeout, lambda: self.ended)
+        finally:
+            if not self.ended:
+                await self.abandon(timeout)
+
+    async def abandon(self, timeout: float) -> None:
+        self.session.handles.discard(self)
+        if self.task:
+            self.task.cancel()
+        if self.ownership and self.ownership.lease.me:
+            warn("releasing %s, whose work has not ended within %s s of its stop",
+                 describe(*self.name), f"{timeout:g}")
+            await self.ownership.give_up_in_use()
+
+
+class Leading(Background):
+    async def take_turn(self) -> float:
+        ownership = Ownership(self.session, *self.name)
+        ownership.lease.standing = True
+        if (await self.campaign(ownership, math.inf))["owned"]:
+            await self.terms.serve(ownership, self.owner,
+                                   self.runtime.as_work(partial(self.lead, ownership)))
+        return self.terms.pause[1]
+
+    async def lead(self, ownership: Ownership) -> None:
+        if self.work:
+            await self.call_work()
+        lease = ownership.lease
+        with lease.progress.waiting():
+            await lease.wait(self.runtime, math.inf, lambda: self.is_stopping() or lease.loss())
+
+    def on_stop(self) -> None:
+        if self.task:
+            self.task.cancel()
+        elif self.ownership:
+            self.ownership.lease.stop("the leader was stopped")
+
+
+class Repeating(Background):
+    def __init__(self, session: SessionState, name: tuple[str, str], work: Any, period: int,
+                 max_hold: float) -> None:
+        super().__init__(session, name, work)
+        self.period, self.max_hold = period, max_hold
+
+    async def take_turn(self) -> float:
+        await self.session.open()
+        clock_ms: int = (await self.session.pool.ask(sql.CLOCK))[0]
+        tick = clock_ms // 1000 // self.period * self.period
+        end = now() + tick + self.period - clock_ms / 1000
+        ownership = Ownership(self.session, *self.name, self.max_hold, JobSteps(Calls(tick, None)))
+        try:
+            answer = await self.campaign(ownership, end)
+        except Contended:  # for the rest of the period
+            return end
+        if answer.get("state") == "overtaken":
+            warn_of_overtaking(self.name, tick, answer)
+        if not answer["owned"]:
+            self.terms.pause = NO_PAUSE
+            return end
+        ended: list[bool] = []
+        self.runtime.spawn(partial(self.watch, tick, end, lambda: ended))
+        try:
+            result = await self.terms.serve(ownership, self.owner,
+                                            self.runtime.as_work(partial(self.call_work, tick)))
+        finally:
+            ended.append(True)
+            wake(self.session.sleepers)
+        return min(self.terms.pause[1], end) if result is AGAIN else end
+
+    async def watch(self, tick: int, end: float, has_ended: Callable[[], object]) -> None:
+        began = now()
+        while True:
+            await self.sleep(end, has_ended)
+            if has_ended():
+                return
+            warn("tick %s of %s has outlasted its period, and has run for %s s; the next tick waits"
+                 " for it, unless max_hold ends it", tick, describe(*self.name),
+                 f"{now() - began:.1f}")
+            end += self.period * (1 + (now() - end) // self.period)

@@ -1,0 +1,91 @@
+"""The with statements that enclose the running code, kept in a context variable."""
+from __future__ import annotations
+
+import inspect
+from contextlib import contextmanager
+from contextvars import ContextVar
+from functools import wraps
+from typing import Any, Callable, ContextManager, Iterator, TypeVar, cast
+
+Function = TypeVar("Function", bound=Callable[..., Any])
+
+
+class Scope:
+    """One with statement. Unless it is an owner's Block, it hides the owners outside it."""
+
+    def enter(self) -> None:
+        self.token = scopes.set((*(one for one in scopes.get() if not self.replaces(one)), self))
+
+    def replaces(self, outer: Scope) -> bool:
+        return False
+
+    def leave(self) -> bool:
+        """False if this is not the context in which it was entered."""
+        # Generators can end their scopes in any order, so the token's old value may be outdated.
+        others = tuple(one for one in scopes.get() if one is not self)
+        try:
+            scopes.reset(self.token)
+        except ValueError:
+            return False
+        finally:
+            del self.token  # it refers to the context, and so to earlier scopes
+            scopes.set(others)
+        return True
+
+
+scopes: ContextVar[tuple[Scope, ...]] = ContextVar("fencedb_scopes", default=())  # outermost first
+
+
+@contextmanager
+def only_within(chosen: tuple[Scope, ...]) -> Iterator[None]:
+    token = scopes.set(chosen)
+    try:
+        yield
+    finally:
+        scopes.reset(token)
+
+
+@contextmanager
+def unfenced() -> Iterator[None]:
+    """Makes no owner current in its with statement, and in the tasks that are created there.
+
+    Use it for VACUUM and other statements that cannot run in a transaction, for a task that should
+    outlive its block, and to record that a key was lost. A transaction that has already asserted a
+    key still needs that key to commit."""
+    (scope := Scope()).enter()
+    try:
+        yield
+    finally:
+        scope.leave()
+
+
+def carry(function: Function) -> Function:
+    """Returns a function that runs with the owners that are current now. Give it to a thread or an
+    executor, which would otherwise run unfenced. Once their block has ended, its statements are
+    refused.
+
+    Args:
+        function: A plain or async function. A generator function raises TypeError.
+    """
+    require_function("carry", function)
+    carried = scopes.get()
+
+    def inside() -> ContextManager[None]:
+        return only_within((*(one for one in scopes.get() if one not in carried), *carried))
+
+    def plain(*arguments: Any, **options: Any) -> Any:
+        with inside():
+            return function(*arguments, **options)
+
+    async def awaiting(*arguments: Any, **options: Any) -> Any:
+        with inside():
+            return await function(*arguments, **options)
+    chosen: Any = awaiting if inspect.iscoroutinefunction(function) else plain
+    return cast(Function, wraps(function)(chosen))
+
+
+def require_function(caller: str, function: object) -> None:
+    if not callable(function):
+        raise TypeError(f"{caller} needs a function, not {type(function).__name__}")
+    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+        raise TypeError(f"{caller} cannot take a generator, whose body would run without its owner")

@@ -1,0 +1,114 @@
+"""The decorator that runs a function as the owner of a key."""
+from __future__ import annotations
+
+import inspect
+import re
+import sys
+from datetime import date
+from decimal import Decimal
+from enum import Enum
+from functools import wraps
+from string import Formatter
+from typing import Any, Callable
+from uuid import UUID
+
+from ._arguments import Duration, Key, key_text, schedule, seconds, short_text
+from ._async_owner import AsyncOwner
+from ._current import require_function
+from ._errors import Contended
+from ._lease.campaign import acquire
+from ._lease.job import Calls
+from ._lease.session_state import SessionState
+from ._owner import Owner
+from ._runtime import finish
+from ._transaction.block import current_blocks
+from ._transaction.job_steps import JobSteps
+from ._transaction.owner_calls import Ownership
+
+WRONG_KIND = "owning needs AsyncSession for an async function, and Session for a plain one"
+
+
+def signature_of(function: Callable[..., Any], **options: Any) -> inspect.Signature:
+    # Python 3.14 would evaluate the annotations, whose names may exist only for a type checker.
+    if lazy := sys.modules.get("annotationlib"):
+        options["annotation_format"] = lazy.Format.FORWARDREF
+    return inspect.signature(function, **options)
+
+
+class KeyFormatter(Formatter):
+    """Another object's text may differ between processes, which would then own different keys."""
+
+    def get_field(self, field_name: str, args: Any, kwargs: Any) -> Any:
+        try:
+            value, root = super().get_field(field_name, args, kwargs)
+        except (AttributeError, LookupError) as error:
+            raise TypeError(f"the key's field {{{field_name}}} does not exist: {error}") from None
+        if not isinstance(value := value.value if isinstance(value, Enum) else value,
+                          (str, int, UUID, date, Decimal)):
+            raise TypeError(f"the key's field {{{field_name}}} must be a str, an int, a UUID, a"
+                            f" date or a Decimal, not {type(value).__name__}")
+        return value, root
+
+
+class Owning:
+    def __init__(self, session: SessionState, namespace: str, key: Key, wait: Duration | None,
+                 max_hold: Duration | None, min_interval: Duration | None) -> None:
+        self.session, self.namespace = session, short_text("namespace", namespace)
+        self.pattern = key_text(key)
+        self.wait, self.max_hold = seconds("wait", wait), seconds("max_hold", max_hold)
+        self.schedule = None if min_interval is None else schedule(None, min_interval)
+
+    def decorate(self, function: Any) -> Any:
+        require_function("owning", function)
+        if inspect.iscoroutinefunction(function) != self.session.runtime.awaits:
+            raise TypeError(WRONG_KIND)
+        signature = signature_of(function)
+        for _, field, _, _ in Formatter().parse(self.pattern):
+            if field is not None and re.split(r"[.\[]", field)[0] not in signature.parameters:
+                raise TypeError(f"the key's field {{{field}}} is none of the function's parameters:"
+                                f" {', '.join(signature.parameters) or 'it has none'}")
+
+        def plain(*arguments: Any, **options: Any) -> Any:
+            if not (ownership := self.needed(signature.bind(*arguments, **options))):
+                return function(*arguments, **options)
+            if finish(self.get(ownership)):
+                with Owner[Any]._of(ownership):
+                    return eager(function(*arguments, **options))
+
+        async def awaiting(*arguments: Any, **options: Any) -> Any:
+            if not (ownership := self.needed(signature.bind(*arguments, **options))):
+                return await function(*arguments, **options)
+            if await self.get(ownership):
+                async with AsyncOwner[Any]._of(ownership):
+                    return eager(await function(*arguments, **options))
+        return wraps(function)(awaiting if self.session.runtime.awaits else plain)
+
+    def needed(self, call: inspect.BoundArguments) -> Ownership | None:
+        """None if the call joins the key's current owner."""
+        call.apply_defaults()
+        key = KeyFormatter().vformat(self.pattern, (), call.arguments)
+        for block in [] if self.schedule else current_blocks():
+            if not block.ended and block.ownership.lease.name == (self.namespace, key) and (
+                    self.session.pool.place in ("", block.ownership.session.pool.place)):
+                block.require()
+                return None
+        job = JobSteps(Calls(*self.schedule)) if self.schedule else None
+        return Ownership(self.session, self.namespace, key, self.max_hold, job)
+
+    async def get(self, ownership: Ownership) -> bool:
+        try:
+            return bool((await acquire(ownership, self.wait))["owned"])
+        except Contended as busy:
+            if self.schedule and not busy.detail.get("failover"):  # or nobody runs the job
+                return False
+            raise
+
+
+def eager(result: Any) -> Any:
+    """Another decorator can hide what kind of function it has wrapped."""
+    if inspect.iscoroutine(result):
+        result.close()
+        raise TypeError(WRONG_KIND)
+    if inspect.isgenerator(result) or inspect.isasyncgen(result):
+        raise TypeError("the function has returned a generator, which would run without its owner")
+    return result

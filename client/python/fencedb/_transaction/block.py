@@ -1,0 +1,133 @@
+"""A block: the code in which an owner is current."""
+from __future__ import annotations
+
+from typing import Any, Awaitable, Callable, Generic, TypeVar
+
+from .._clock import now
+from .._connection import statements as sql
+from .._connection.transient_errors import ignoring_database_errors
+from .._current import Scope, scopes
+from .._errors import Refused
+from .._logger import describe, escape, warn_once
+from .._runtime import Tasks, finish
+from .._timing import RELEASE_DEADLINE
+from .owner_calls import Ownership
+
+Kind = TypeVar("Kind")
+
+
+class Block(Scope):
+    are_followed = False  # whether this process has called follow_owner
+
+    def __init__(self, ownership: Ownership, owner: Any = None) -> None:
+        self.ownership, self.owner = ownership, owner
+        self.ended = False
+        self.refusal: Refused | None = None  # the first that a hooked connection has raised in it
+        # What an ORM has not sent yet. Each function is told whether it may await.
+        self.flushes: dict[object, Callable[[bool], Awaitable[None]]] = {}
+
+    def replaces(self, outer: Scope) -> bool:
+        """An ended block goes on refusing its tasks, until they own its key anew."""
+        return isinstance(outer, Block) and outer.ended and (
+            not Block.are_followed or outer.ownership.lease.name == self.ownership.lease.name)
+
+    def require(self) -> None:
+        lease = self.ownership.lease
+        if self.ended and not lease.lost:
+            raise Refused(f"the block of {describe(*lease.name)} has ended; finish this work inside"
+                          " the block, or start it in fencedb.unfenced()")
+        lease.require()
+
+    async def end(self, error: BaseException | None, awaits: bool) -> BaseException | None:
+        """Returns what the block raises, where its code has raised `error`."""
+        try:
+            while self.flushes and not (error or self.refusal):
+                await self.flushes.popitem()[1](awaits)
+        except BaseException as failure:
+            error = failure
+        self.ended = True
+        self.flushes.clear()
+        if not self.leave() and Block.are_followed:
+            warn_once(f"a block in namespace '{self.ownership.lease.name[0]}' ended in another"
+                      " context than it began in, so the code in between may not have been fenced",
+                      "do not yield inside a block in a synchronous dependency or streamed response"
+                      " of FastAPI")
+        if not self.refusal or error is not None and not isinstance(error, Exception):
+            return error
+        if not isinstance(error, Refused):
+            error = self.refusal
+        try:
+            await self.ownership.session.call_from_anywhere(self.name_successor,
+                                                            Tasks.result if awaits else None)
+        except BaseException as interruption:  # the caller must still release the key
+            return interruption
+        return error
+
+    async def name_successor(self) -> None:
+        """A paused owner learns of its loss from the clock, which does not say who followed."""
+        ownership, end = self.ownership, now() + RELEASE_DEADLINE
+        if not ownership.lease.lost or ownership.has_asked_for_successor:
+            return
+        ownership.has_asked_for_successor = True
+        with ignoring_database_errors():
+            for label, epoch in await ownership.session.pool.call(
+                    sql.SUCCESSOR, ownership.lease.me[:3] * 2, lambda: now() >= end):
+                for error in filter(None, {self.refusal, ownership.lease.error}):
+                    error.args = (f"{error}; {describe(*ownership.lease.name)} went to"
+                                  f" {escape(label or 'another owner')} at epoch {epoch}",)
+
+    async def close(self, error: BaseException | None, awaits: bool) -> None:
+        raise_instead(await self.end(error, awaits), error)
+
+    async def __aenter__(self) -> None:
+        self.enter()
+
+    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        await self.close(error, self.ownership.session.runtime.awaits)
+
+
+def raise_instead(final: BaseException | None, error: BaseException | None) -> None:
+    if final is not None and final is not error:
+        raise final
+
+
+def current_blocks() -> list[Block]:
+    """The outermost comes first."""
+    blocks: list[Block] = []
+    for scope in scopes.get():
+        blocks = [*blocks, scope] if isinstance(scope, Block) else []
+    return blocks
+
+
+class Using(Generic[Kind]):
+    """The result of `Owner.use`. Use it in `with` or `async with`, which gives the owner. Only
+    `async with` can flush an AsyncSession of SQLAlchemy at its end."""
+
+    def __init__(self, owner: Any) -> None:
+        self._owner = owner
+        self._blocks: list[Block] = []  # of the with statements that are open, in any thread
+
+    def __enter__(self) -> Kind:
+        self._owner._lease.require()
+        self._blocks.append(block := Block(self._owner._ownership, self._owner))
+        block.enter()
+        owner: Kind = self._owner
+        return owner
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        raise_instead(finish(end_innermost(self._blocks, error, awaits=False)), error)
+
+    async def __aenter__(self) -> Kind:
+        return self.__enter__()
+
+    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        raise_instead(await end_innermost(self._blocks, error, awaits=True), error)
+
+
+async def end_innermost(blocks: list[Block], error: BaseException | None,
+                        awaits: bool) -> BaseException | None:
+    """For an object that is in several with statements, or in none as with ExitStack.push."""
+    for block in ([one for one in blocks if one in scopes.get()] or blocks)[-1:]:
+        blocks.remove(block)
+        return await block.end(error, awaits)
+    return error

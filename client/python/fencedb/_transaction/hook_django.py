@@ -1,0 +1,199 @@
+"""The hook for Django. docs/internals/hooks.md lists what it replaces.
+
+Each thread has its own DatabaseWrapper, so the methods are replaced in the backend's class, and
+look at the alias."""
+from __future__ import annotations
+
+import inspect
+import sys
+from contextlib import contextmanager, nullcontext, suppress
+from functools import lru_cache, partial, wraps
+from importlib import import_module
+from typing import Any, Callable, Iterator
+
+from .._connection import statements as sql
+from .._current import carry, scopes, unfenced
+from .._errors import FenceError, SetupError
+from .._lease.session_state import all_sessions
+from .._runtime import finish
+from .control import COMMIT, ROLLBACK, STATEMENT
+from .guard import Guard, require_names
+from .guarded_call import GuardedCall, guarded
+
+aliases: dict[str, bool] = {}  # those that are hooked, each with its require_owner
+Own = Callable[..., Any]  # Django's method, bound to its object
+
+
+class DjangoGuard(Guard):
+    def __init__(self, wrapper: Any) -> None:
+        super().__init__(wrapper.connection, False)
+        self.wrapper = wrapper
+
+    def never_commits(self) -> bool:
+        return is_in_test_case(self.wrapper)
+
+    async def run(self, query: sql.Sql, *values: object) -> Any:
+        with self.wrapper.wrap_database_errors:
+            return await super().run(query, *values)
+
+    def discard(self) -> None:
+        self.db.close()
+        self.wrapper.close()
+
+
+def is_in_test_case(wrapper: Any) -> bool:
+    return any(block._from_testcase for block in wrapper.atomic_blocks)
+
+
+def guard_of(wrapper: Any) -> Guard:
+    """Between connections it is the last one's, which old cursors still refer to."""
+    guard: Guard | None = vars(wrapper).get("_fence_guard")
+    if not guard or wrapper.connection is not None and guard.db is not wrapper.connection:
+        guard = wrapper._fence_guard = DjangoGuard(wrapper)
+    guard.require_owner = aliases[wrapper.alias]
+    return guard
+
+
+def execute(cursor: Any, own: Own, query: Any, *rest: Any) -> Any:
+    cursor.db.validate_no_broken_transaction()  # its error is clearer than the assertion's
+    return guarded(guard_of(cursor.db), query, partial(own, query, *rest))
+
+
+def call(cursor: Any, own: Own, *arguments: Any, **options: Any) -> Any:
+    return guarded(guard_of(cursor.db), STATEMENT, partial(own, *arguments, **options))
+
+
+@contextmanager
+def copy(cursor: Any, own: Own, *arguments: Any, **options: Any) -> Iterator[Any]:
+    with GuardedCall(guard_of(cursor.db), STATEMENT), own(*arguments, **options) as value:
+        yield value
+
+
+def stream(cursor: Any, own: Own, *arguments: Any, **options: Any) -> Iterator[Any]:
+    with GuardedCall(guard_of(cursor.db), STATEMENT):
+        yield from own(*arguments, **options)
+
+
+@lru_cache(maxsize=None)
+def guarded_cursor(base: Any, driver_class: Any) -> type:
+    def through(way: Own, name: str) -> Own:
+        def method(cursor: Any, *arguments: Any, **options: Any) -> Any:
+            own = (partial(getattr(base, name), cursor) if hasattr(base, name)
+                   else getattr(cursor.cursor, name))
+            return way(cursor, own, *arguments, **options)
+        return method
+
+    ways: dict[str, Own] = {
+        "_execute": execute, "_executemany": execute, "callproc": call, "copy_expert": call,
+        "copy_from": call, "copy_to": call, "copy": copy, "stream": stream}
+    return type(base.__name__, (base,), {name: through(way, name) for name, way in ways.items()
+                                         if hasattr(base, name) or hasattr(driver_class, name)})
+
+
+def prepare_cursor(wrapper: Any, own: Own, driver_cursor: Any) -> Any:
+    guard_of(wrapper)
+    cursor = own(driver_cursor)
+    cursor.__class__ = guarded_cursor(cursor.__class__, driver_cursor.__class__)
+    return cursor
+
+
+def connect(wrapper: Any, own: Own) -> None:
+    """The receivers of connection_created need no owner, and must not be left half done."""
+    try:
+        with nullcontext() if scopes.get() else unfenced():
+            own()
+    except FenceError:
+        wrapper.close()
+        raise
+
+
+def commit(wrapper: Any, own: Own) -> Any:
+    try:
+        return own() if wrapper.connection is None else guarded(guard_of(wrapper), COMMIT, own)
+    except FenceError:
+        # atomic does this only after Django's errors. It drops the callbacks of on_commit.
+        try:
+            wrapper.rollback()
+        except Exception:
+            wrapper.close()
+        raise
+
+
+def roll_back(wrapper: Any, own: Own) -> None:
+    if wrapper.connection is None or not (guard := guard_of(wrapper)).assertions:
+        own()
+        return
+    try:
+        guarded(guard, ROLLBACK, own)
+    except FenceError as loss:  # after this error, atomic closes the connection
+        raise import_module("django.db").OperationalError(str(loss)) from loss
+
+
+def on_commit(wrapper: Any, own: Own, func: Any, *rest: Any, **options: Any) -> None:
+    """A TestCase runs its callbacks late, even those that would otherwise run inside the block."""
+    if scopes.get() and not is_in_test_case(wrapper):
+        with suppress(TypeError):  # Django has its own error
+            func = carry(func)
+    own(func, *rest, **options)
+
+
+def destroy_test_db(creation: Any, own: Own, *arguments: Any, **options: Any) -> Any:
+    """The connections of a module's Session would make DROP DATABASE fail."""
+    ending = f"/{creation.connection.settings_dict['NAME']}"
+    for session in all_sessions():
+        if session.pool.place.endswith(ending) and not session.runtime.awaits:
+            finish(session.close())
+    return own(*arguments, **options)
+
+
+REPLACED: dict[str, Own] = {
+    "connect": connect, "_prepare_cursor": prepare_cursor, "_commit": commit,
+    "_rollback": roll_back, "_close": roll_back, "on_commit": on_commit}
+
+
+def replace(kind: type, name: str, way: Own, alias_of: Callable[[Any], str]) -> None:
+    if getattr(own := inspect.getattr_static(kind, name), "_fence_way", None) is way:
+        return
+
+    @wraps(own)
+    def method(self: Any, *arguments: Any, **options: Any) -> Any:
+        if alias_of(self) in aliases:
+            return way(self, own.__get__(self), *arguments, **options)
+        return own.__get__(self)(*arguments, **options)
+    vars(method)["_fence_way"] = way
+    setattr(kind, name, method)
+
+
+def hook(connection: Any, require_owner: bool) -> None:
+    django, db = import_module("django"), import_module("django.db")
+    version, wrapper = f"Django {django.__version__}", connection.ops.connection  # past the proxy
+    if django.VERSION < (4, 2):
+        raise SetupError(f"follow_owner needs Django 4.2 or later, not {django.__version__}")
+    if (driver := getattr(getattr(wrapper, "Database", None), "__name__", wrapper.vendor)) not in (
+            "psycopg", "psycopg2"):
+        raise SetupError(f"follow_owner needs PostgreSQL with psycopg 2 or 3, but the alias"
+                         f" {wrapper.alias!r} has {driver}")
+    require_names(version, wrapper, *REPLACED, "atomic_blocks", "wrap_database_errors",
+                  "validate_no_broken_transaction")
+    require_names(version, wrapper.creation, "destroy_test_db")
+    require_names(version, db.backends.utils.CursorWrapper, "_execute", "_executemany")
+    require_names(version, db.transaction.atomic(), "_from_testcase")
+    for name, way in REPLACED.items():
+        replace(type(wrapper), name, way, lambda one: str(one.alias))
+    replace(type(wrapper.creation), "destroy_test_db", destroy_test_db,
+            lambda one: str(one.connection.alias))
+    aliases[wrapper.alias] = require_owner
+
+
+async def close_old_connections(awaits: bool) -> None:
+    """Django does this around each request, and nothing would do it for a handle's work."""
+    def close() -> None:
+        for wrapper in sys.modules["django.db"].connections.all():
+            if not wrapper.in_atomic_block:  # under asyncio, others share the thread
+                wrapper.close_if_unusable_or_obsolete()
+
+    if "django.db" in sys.modules and sys.modules["django.conf"].settings.configured:
+        if awaits:
+            await import_module("asgiref.sync").sync_to_async(close)()
+        else:
+            close()

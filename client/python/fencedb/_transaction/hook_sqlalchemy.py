@@ -1,0 +1,185 @@
+"""The hook for SQLAlchemy. docs/internals/hooks.md lists what it replaces.
+
+Under asyncio, SQLAlchemy calls it in a greenlet, where a blocking call waits for the event loop."""
+from __future__ import annotations
+
+from contextlib import closing
+from functools import lru_cache, partial, wraps
+from importlib import import_module
+from typing import Any, Awaitable, Callable
+
+from .._connection import statements as sql
+from .._connection.connection import first
+from .._connection.postgresql import BROKEN, IDLE, INERROR, INTRANS
+from .._connection.transient_errors import driver_error
+from .._current import unfenced
+from .._errors import FenceError, SetupError
+from . import unflushed
+from .application_drivers import Joined
+from .control import COMMIT, ROLLBACK, Control
+from .guard import Guard, require_names
+from .guarded_call import guarded
+
+EXECUTES = "do_execute", "do_executemany", "do_execute_no_params"
+ENDS = {"do_commit": COMMIT, "do_rollback": ROLLBACK, "do_close": ROLLBACK, "do_terminate": None}
+
+
+async def wait_in_greenlet(awaitable: Awaitable[Any]) -> Any:
+    return import_module("sqlalchemy.util").await_only(awaitable)
+
+
+class AsyncPsycopgGuard(Guard):
+    """Its `db` is SQLAlchemy's adapter."""
+
+    wait = staticmethod(wait_in_greenlet)
+
+    async def run(self, query: sql.Sql, *values: object) -> Any:
+        return await wait_in_greenlet(Joined(self.db.driver_connection).run(query, *values))
+
+
+class AsyncpgGuard(Guard):
+    """Its statements go through SQLAlchemy's adapter, which sends BEGIN only before one."""
+
+    wait = staticmethod(wait_in_greenlet)
+    has_failed = False
+
+    def status(self) -> int:
+        if (driver := self.db.driver_connection).is_closed():
+            return BROKEN
+        return IDLE if not driver.is_in_transaction() else INERROR if self.has_failed else INTRANS
+
+    def autocommits(self) -> bool:
+        """The adapter does not notice a COMMIT in SQL."""
+        return bool(self.db.autocommit or self.db._transaction)
+
+    def note_result(self, error: BaseException | None) -> None:
+        """An error that asyncpg itself has found has a SQLSTATE too, but no severity."""
+        self.has_failed = error is not None and (
+            self.has_failed or bool(getattr(driver_error(error), "severity", None)))
+
+    async def run(self, query: sql.Sql, *values: object) -> Any:
+        with closing(self.db.cursor()) as cursor:
+            cursor.execute(query.numbered, values)
+            return first(cursor.fetchall())
+
+    def discard(self) -> None:
+        self.db.driver_connection.terminate()
+
+
+class Hook:
+    """For one dialect, which belongs to an engine and to its copies with other options."""
+
+    def __init__(self, dialect: Any) -> None:
+        self.require_owner = False
+        self.guard_class = (Guard if not dialect.is_async else
+                            AsyncpgGuard if dialect.driver == "asyncpg" else AsyncPsycopgGuard)
+        # By the id of a DBAPI connection, which takes no attribute, while it is in a transaction.
+        self.guards: dict[int, Guard] = {}
+
+    def guard_of(self, connection: Any) -> Guard:
+        db = getattr(connection, "dbapi_connection", connection)  # past the pool's proxy
+        return self.guards.get(id(db)) or self.guard_class(db, self.require_owner)
+
+    def call(self, guard: Guard, query: Any, own: Callable[[], object]) -> None:
+        self.guards[id(guard.db)] = guard
+        try:
+            guarded(guard, query, own)
+        finally:
+            if not guard.assertions and not guard.calls:
+                self.guards.pop(id(guard.db), None)
+
+    def end(self, control: Control | None, own: Callable[[Any], object], connection: Any) -> None:
+        guard = self.guard_of(connection)
+        if control is COMMIT or control and guard.assertions:
+            return self.call(guard, control, partial(own, connection))
+        try:
+            own(connection)
+        finally:
+            # A terminated connection may be busy, and the garbage collector has no greenlet.
+            if guard.assertions:
+                guard.wait = None
+                self.call(guard, ROLLBACK, lambda: None)
+
+    def handle_error(self, context: Any) -> None:
+        connection = context.connection
+        if not connection or connection.closed or connection.invalidated:
+            return
+        guard = self.guard_of(connection.connection)
+        guard.note_result(context.original_exception)  # also of a fetch
+        if isinstance(context.original_exception, FenceError) and guard.status() == BROKEN:
+            context.is_disconnect, context.invalidate_pool_on_disconnect = True, False
+
+
+@lru_cache(maxsize=None)
+def listener_for(event: str) -> Callable[..., bool]:
+    """It calls the event's other listeners itself, because any of them may run the statement."""
+    def listener(cursor: Any, statement: str, *rest: Any) -> bool:
+        def execute() -> None:
+            others = [one for one in getattr(dialect.dispatch, event) if one is not listener]
+            if not any(other(cursor, statement, *rest) for other in others):
+                getattr(dialect, event)(cursor, statement, *rest)
+
+        dialect: Any = getattr(context := rest[-1], "dialect", None)
+        if not (found := getattr(dialect, unflushed.HOOK, None)):
+            return False
+        if not (guard := found.guard_of(context.root_connection.connection)).is_needed():
+            return False
+        found.call(guard, statement, execute)
+        return True
+    return listener
+
+
+@lru_cache(maxsize=None)
+def watch_sessions() -> None:
+    """No public event reports every change of an object."""
+    orm, listen = import_module("sqlalchemy.orm"), import_module("sqlalchemy.event").listen
+    modified, attach = orm.InstanceState._modified_event, orm.Session._before_attach
+
+    @wraps(modified)
+    def on_modified(state: Any, *arguments: Any, **options: Any) -> Any:
+        unflushed.note_change(state)
+        return modified(state, *arguments, **options)
+
+    @wraps(attach)
+    def on_attach(session: Any, state: Any, *rest: Any) -> Any:
+        unflushed.note_change(state, session)
+        return attach(session, state, *rest)
+
+    orm.InstanceState._modified_event, orm.Session._before_attach = on_modified, on_attach
+    listen(orm.Session, "before_flush", lambda session, *_: unflushed.refuse_late(session))
+    listen(orm.Session, "after_transaction_end", lambda session, _: unflushed.pending(session))
+
+
+def require_support(dialect: Any) -> None:
+    number, orm = import_module("sqlalchemy").__version__, import_module("sqlalchemy.orm")
+    if number.startswith("1."):
+        raise SetupError(f"follow_owner needs SQLAlchemy 2 or later, not {number}")
+    if dialect.driver not in ("psycopg", "psycopg2", "asyncpg"):
+        raise SetupError("follow_owner needs PostgreSQL with psycopg, psycopg2 or asyncpg, not"
+                         f" {dialect.name}+{dialect.driver}")
+    require = partial(require_names, f"SQLAlchemy {number}")
+    require(dialect, *EXECUTES, *ENDS, "initialize")
+    require(dialect.dispatch.do_execute, "parent_listeners")
+    require(import_module("sqlalchemy.util"), "await_only", "greenlet_spawn")
+    require(orm.InstanceState, "_modified_event")
+    require(orm.Session, "_before_attach")
+    if dialect.driver == "asyncpg":
+        module = import_module("sqlalchemy.dialects.postgresql.asyncpg")
+        require(getattr(module, "AsyncAdapt_asyncpg_connection", None), "_transaction")
+
+
+def hook(engine: Any, require_owner: bool) -> None:
+    dialect = engine.dialect
+    if not (found := getattr(dialect, unflushed.HOOK, None)):
+        require_support(dialect)
+        watch_sessions()
+        setattr(dialect, unflushed.HOOK, found := Hook(dialect))
+        import_module("sqlalchemy.event").listen(dialect, "handle_error", found.handle_error)
+        for event in EXECUTES:  # those of the class come first, and `listen` cannot insert there
+            listeners = getattr(dialect.dispatch, event).parent_listeners
+            if listener_for(event) not in listeners:
+                listeners.appendleft(listener_for(event))
+        for name, control in ENDS.items():
+            setattr(dialect, name, partial(found.end, control, getattr(dialect, name)))
+        dialect.initialize = unfenced()(dialect.initialize)
+    found.require_owner = require_owner

@@ -1,0 +1,92 @@
+"""Changes that a Session of SQLAlchemy has made inside a block, and has not sent yet.
+
+If it sent them after the block, no owner would be current."""
+from __future__ import annotations
+
+import asyncio
+import threading
+import weakref
+from functools import partial
+from importlib import import_module
+from typing import Any
+
+from .._runtime import running_loop
+from .block import Block, current_blocks
+
+HOOK = "_fence_hook"  # the attribute of a hooked dialect
+# For each Session, the state of each changed object, and the innermost blocks that changed it.
+changes: weakref.WeakKeyDictionary[Any, weakref.WeakKeyDictionary[Any, set[Block]]] = (
+    weakref.WeakKeyDictionary())
+
+
+def worker() -> object:
+    return running_loop() and asyncio.current_task() or threading.current_thread()
+
+
+def note_change(state: Any, session: Any = None) -> None:
+    """Call before an object is modified, or is added to or deleted in `session`."""
+    blocks = current_blocks()
+    if not (blocks or changes) or (session := session or state.session) is None:
+        return
+    if state in changes.get(session, ()) and not is_pending(state, session, None):
+        del changes[session][state]  # it was refreshed or expunged since
+    if blocks:
+        if session not in changes:
+            changes[session] = weakref.WeakKeyDictionary()
+        changes[session].setdefault(state, set()).add(block := blocks[-1])
+        block.flushes[id(session)] = partial(flush, block, weakref.ref(session), worker())
+
+
+def is_pending(state: Any, session: Any, deleted: Any) -> bool:
+    return state.session is session and bool(
+        state.pending or state.modified and state.persistent
+        or state.object in (session.deleted if deleted is None else deleted))
+
+
+def pending(session: Any) -> dict[Any, set[Block]]:
+    """Forgets the changes that were flushed or discarded, and returns the others."""
+    if (noted := changes.get(session)) is None:
+        return {}
+    deleted = session.deleted
+    left = {state: blocks for state, blocks in noted.items() if is_pending(state, session, deleted)}
+    for block in set().union(*noted.values()).difference(*left.values()):
+        block.flushes.pop(id(session), None)
+    if left:
+        changes[session] = weakref.WeakKeyDictionary(left)
+    else:
+        del changes[session]
+    return left
+
+
+def hooked_dialect(session: Any, state: Any) -> Any:
+    """That of the engine which would store the object, or None."""
+    try:
+        # A ShardedSession chooses by the object.
+        options = {"instance": state.object} if hasattr(session, "shard_chooser") else {}
+        dialect = session.get_bind(state.mapper, **options).dialect
+    except import_module("sqlalchemy.exc").UnboundExecutionError:
+        return None
+    return dialect if hasattr(dialect, HOOK) else None
+
+
+async def flush(block: Block, reference: weakref.ref[Any], user: object, awaits: bool) -> None:
+    if (session := reference()) is None:
+        return
+    dialect = next(filter(None, (hooked_dialect(session, state) for state, blocks
+                                 in pending(session).items() if block in blocks)), None)
+    if not dialect:
+        return
+    is_free = user is worker() or isinstance(user, asyncio.Task) and user.done()
+    if not is_free or dialect.is_async and not awaits:
+        block.ownership.attempt()  # `refuse_late` follows, so a job is not done
+    elif dialect.is_async:
+        await import_module("sqlalchemy.util").greenlet_spawn(session.flush)
+    else:
+        session.flush()
+
+
+def refuse_late(session: Any) -> None:
+    for state, blocks in pending(session).items():
+        for block in blocks:
+            if (block.ended or block.ownership.lease.loss()) and hooked_dialect(session, state):
+                block.require()
