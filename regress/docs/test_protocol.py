@@ -3,6 +3,7 @@ import re
 
 import pytest
 import variant
+from client.current_owner.stage import CASES
 from timing_vectors import BATCH, FIXED, FORMULAS, LEASES, PAUSES
 
 pytestmark = pytest.mark.quick
@@ -25,7 +26,9 @@ def test_each_rule_names_its_scenes_and_those_of_a_minimal_client_are_marked():
     assert sum(1 for _ in rules()) > 50
     for rule, needed in rules():
         names = re.findall("`(.*?)`", rule.partition("Scene")[2])
-        assert names or re.search(r"No\s+scene", rule), rule
+        cases = re.findall("`(.*?)`", rule.partition("Case")[2])
+        assert all(any(words in case for case in CASES) for words in cases), rule
+        assert names or cases or re.search(r"No\s+scene", rule), rule
         for words in names:
             marks = [mark for scene, mark in SCENES if words in scene]
             assert marks, f"there is no scene {words}"

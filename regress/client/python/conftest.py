@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 import variant
+from client.current_owner.stage import Stage
 from client.python.either import PACKAGE, connector, fencedb, inside
 from program import wait_until
 
@@ -83,3 +84,14 @@ def start_proxy(start, place_server, place):
         wait_until(lambda: proxy.said().count("\n") > lines)
     proxy.obey = obey
     return proxy
+
+
+@pytest.fixture(name="stage")
+def unprotected_table(database):
+    return Stage(database)
+
+
+@pytest.fixture(name="session")
+def threaded_session(place):
+    with fencedb.Session(functools.partial(connector(place, False), place[1]), 300) as session:
+        yield session

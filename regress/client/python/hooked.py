@@ -66,7 +66,7 @@ class OnPool(Application):
             yield
 
     async def send(self, db, text):
-        cursor = await do(db.execute(text))
+        cursor = await do(db.cursor().execute(text))
         return cursor.description and (await do(cursor.fetchone()) or [None])[0]
 
 

@@ -9,6 +9,7 @@ from client.current_owner.stage import (CASES, EXPECTED_IN_LOG, NAMESPACE, SHORT
                                         waits_for_a_lease)
 from client.python.either import connector, do, fencedb, in_loop, inside
 from client.python.hooked import HOOKED
+from places import ON_POSTGRESQL
 
 pytestmark = [pytest.mark.newest, pytest.mark.with_oldest, EXPECTED_IN_LOG]
 
@@ -159,3 +160,18 @@ async def test_case(case, framework, place, database, request):
             await Player(application, stage, open_session, proxy).play(CASES[case])
         assert fencedb.current_owner() is None
         stage.assert_no_open_transaction()
+
+
+@pytest.mark.parametrize("framework", ["pool", "sqlalchemy_asyncpg", "django"])
+@ON_POSTGRESQL
+@in_loop
+async def test_require_owner_refuses_a_statement_without_one(framework, place, stage, session):
+    async with HOOKED[framework]().open(place[1], require_owner=True) as application:
+        with pytest.raises(fencedb.Refused, match="no owner is current"):
+            await application.execute("INSERT INTO note VALUES (1)")
+        async with application.transaction():
+            with session.acquire("app", "a"):
+                await application.execute("INSERT INTO note VALUES (2)")
+        with fencedb.unfenced():
+            await application.execute("INSERT INTO note VALUES (3)")
+    stage.stored("2 3")

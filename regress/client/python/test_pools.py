@@ -71,6 +71,29 @@ async def test_every_transaction_of_a_wrapped_pool_asserts(own, open_pool, datab
 
 
 @on_postgresql
+@pytest.mark.parametrize("autocommit", [False, True])
+@in_loop
+async def test_every_transaction_of_a_hooked_pool_asserts(own, open_pool, database, autocommit):
+    async with open_pool(autocommit=autocommit) as pool:
+        assert fencedb.follow_owner(fencedb.follow_owner(pool)) is pool
+        async with inside(pool.connection()) as db, own():
+            await write_in_every_way(db)
+        async with inside(pool.connection()) as db, inside(db.pipeline()):
+            await do((early := db.cursor()).execute("SELECT 1"))
+            async with own(wait=0):
+                await do(early.execute(INSERT, [10]))
+                await do(early.executemany(INSERT, [[11]]))
+        db = await do(pool.getconn())
+        async with own(wait=0):
+            await do(db.execute("SELECT 1"))
+        await do(pool.putconn(db))
+        async with own(wait=0):
+            with pytest.raises(fencedb.FenceError, match="returned to its pool"):
+                await do(early.execute(INSERT, [0]))
+    assert stored(database)[0] == [(cents,) for cents in range(1, 12)]
+
+
+@on_postgresql
 @in_loop
 async def test_a_wrapped_pool_reports_every_transaction_that_fails(open_session, open_pool,
                                                                    database):

@@ -9,6 +9,7 @@ import uuid
 import pytest
 from client.python.applications import ALL, ASYNC, ON_POSTGRESQL, ON_SQLITE
 from client.python.either import do, everywhere, fencedb, in_loop, inside, terminate_others
+from client.python.hooked import HOOKED
 from program import LONGEST, wait_until
 
 pytestmark = pytest.mark.newest
@@ -124,4 +125,21 @@ def test_the_stacks_of_a_campaign_and_a_renewal(tracker, place):
     renewed = threading.Event()
     with fencedb.Owner(connect, "bank", 7, lease=4) as owner:
         assert renewed.wait(LONGEST)
+    tracker.assert_hides(owner.writer)
+
+
+@pytest.mark.parametrize("engine", ["postgresql"])
+@pytest.mark.parametrize("framework", HOOKED)
+@in_loop
+async def test_a_hooks_failed_assertion(tracker, place, stage, session, framework):
+    async with HOOKED[framework]().open(place[1]) as application:
+        with tracker.failure(fencedb.Refused), tracker.sdk.start_span(name="request"):
+            with session.once("app", "a", 1) as owner:
+                await application.execute("SELECT 1")
+                stage.rows("ALTER SCHEMA fence RENAME TO gone")  # this error quotes the statement
+                with tracker.failure():
+                    await application.execute("SELECT 1")
+                stage.rows("ALTER SCHEMA gone RENAME TO fence")
+                stage.depose("a")
+                await application.execute("SELECT 1")
     tracker.assert_hides(owner.writer)
