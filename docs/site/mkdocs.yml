@@ -130,6 +130,7 @@ nav:
       - docs/internals/file-format.md
       - docs/internals/upgrades.md
       - docs/internals/client-protocol.md
+      - docs/internals/hooks.md
       - docs/internals/testing.md
       - docs/internals/decisions.md
       - CONTRIBUTING.md

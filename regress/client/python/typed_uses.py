@@ -3,7 +3,7 @@ import sqlite3
 from typing import Any, assert_type
 
 import psycopg
-from fencedb import AsyncOwner, AsyncSession, Owner, Session, lead, lead_async
+from fencedb import AsyncOwner, AsyncSession, Owner, Session, follow_owner, lead, lead_async
 from psycopg.rows import dict_row
 from psycopg_pool import AsyncConnectionPool, ConnectionPool
 
@@ -14,6 +14,10 @@ Dicts = psycopg.Connection[dict[str, Any]]
 
 def on_sqlite(owner: Owner[sqlite3.Connection]) -> int:
     return owner.epoch
+
+
+def double(n: int) -> int:
+    return 2 * n
 
 
 async def epoch(owner: AsyncOwner[Any]) -> int:
@@ -31,7 +35,14 @@ def with_threads(pool: ConnectionPool) -> None:
     with Owner(psycopg.connect, "app", 1) as owner, owner.transaction() as db:
         assert_type(db, Tuples)
         assert_type(owner.wrap(pool), ConnectionPool)
+    assert_type(follow_owner(pool), ConnectionPool)
+    session = Session(psycopg.connect)
+    assert_type(session.owning("app", "{n}")(double)(1), int)
+    assert_type(session.owning("app", "{n}", min_interval=1)(double)(n=1), int | None)
+    with session.leader("app", 1) as leader, leader.use() as used:
+        assert_type(used, Owner[Tuples])
 
+    session.owning("app", "{n}", min_interval=1)(double)("1")  # type: ignore[arg-type]
     Session("dbname=app")  # type: ignore[call-overload]
     Session(psycopg.connect())  # type: ignore[call-overload]
     Session(sqlite3.connect)  # type: ignore[arg-type]
