@@ -139,7 +139,7 @@ check-majors check-newest-major: built
 # The Python and JDBC libraries of regress/newest, instead of Debian's.
 check-newest-libraries check-long-libraries: private PYTHON := $(BUILD)/python/bin/python3
 check-newest-libraries: built
-	@scripts/deps newest-python && scripts/deps newest-java
+	@scripts/deps newest-python && scripts/deps newest-java && scripts/deps newest-node
 	@$(call pytest,libraries) -m 'newest or with_newest and ($(GROUP) or examples)' $(EVERY_SUITE)
 
 check-oldest-frameworks: private PYTHON := $(BUILD)/oldest-frameworks/bin/python3
