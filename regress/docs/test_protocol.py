@@ -3,12 +3,13 @@ import re
 
 import pytest
 import variant
-from client.current_owner.stage import CASES
 from timing_vectors import BATCH, FIXED, FORMULAS, LEASES, PAUSES
 
 pytestmark = pytest.mark.quick
 
 PAGE = (variant.TOP / "docs/internals/client-protocol.md").read_text()
+CASES = re.findall(r"^\w+", (variant.TOP / "regress/client/current_owner/cases.txt").read_text(),
+                   re.M)
 # Each scene's name, and whether a minimal client must pass it.
 SCENES = [(name, bool(mark))
           for path in (variant.TOP / "regress/client/scenes").glob("test_*.py")

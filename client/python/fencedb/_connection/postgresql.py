@@ -141,7 +141,10 @@ class PostgresConnection(Connection):
                                      give_up: GiveUp) -> Any:
         db, result = self.db, self.runtime.result
         if db.pgconn.pipeline_status:  # only psycopg knows which replies are outstanding
-            cursor = db.cursor(row_factory=lambda _: tuple)
+            # Not the connection's own kind of cursor, which may put the writer into the text.
+            psycopg = sys.modules["psycopg"]
+            kind = psycopg.AsyncCursor if self.runtime.awaits else psycopg.Cursor
+            cursor = kind(db, row_factory=lambda _: tuple)
             await result(cursor.execute(query.marked.replace("?", "%s"), values))
             return await result(cursor.fetchall())
         await result(db.lock.acquire())
