@@ -1,7 +1,7 @@
 'use strict';
 // Checks of the public calls' arguments.
 const { inspect } = require('node:util');
-/** @import { JoinOptions, LeadOptions, OnceOptions } from './index' */
+/** @import { FollowOptions, JoinOptions, LeadOptions, OnceOptions } from './index' */
 
 const DAY = 86_400_000;
 /** @type {Record<string, number>} */
@@ -34,11 +34,11 @@ const names = (namespace, value) => [text('namespace', namespace), key(value)];
 
 /**
  * A view would not refuse another length for a fleet's namespace, or for the name of a value.
- * @type {(name: string, value: unknown) => string}
+ * @type {(name: string, value: unknown, most?: number) => string}
  */
-function shortText(name, value) {
+function shortText(name, value, most = 255) {
   const given = text(name, value), length = Buffer.byteLength(given);
-  if (length < 1 || length > 255) throw new RangeError(`${name} must have 1 to 255 bytes`);
+  if (length < 1 || length > most) throw new RangeError(`${name} must have 1 to ${most} bytes`);
   return given;
 }
 
@@ -80,6 +80,13 @@ function timeout(value) {
   throw new TypeError(`timeout must be ${FORMS}, not ${inspect(value)}`);
 }
 
+/** @param {unknown} value */
+function period(value) {
+  const ms = duration(value);
+  if (ms >= 1000 && ms % 1000 === 0) return ms;
+  throw new RangeError(`period must be whole seconds, in ${FORMS}, not ${inspect(value)}`);
+}
+
 /** @type {(low: number, high?: number) => (name: string, value: unknown) => number} */
 const milliseconds = (low, high = Infinity) => (name, value) => {
   const ms = duration(value);
@@ -108,6 +115,7 @@ const OPTIONS = {
   onOvertaken: ofType('function'),
   handleSignals: ofType('boolean'),
   retry: ofType('boolean'),
+  requireOwner: ofType('boolean'),
   label(name, value) {
     if (Buffer.byteLength(text(name, value)) > 255) throw new RangeError('label is over 255 bytes');
   },
@@ -125,7 +133,9 @@ const OPTIONS = {
 /** The options of a session, which every call that makes one accepts. */
 const SESSION = ['lease', 'label', 'logger', 'maxStall'];
 
-/** @type {(given: any, ...allowed: string[]) => OnceOptions & LeadOptions & JoinOptions} */
+/** @typedef {OnceOptions & LeadOptions & JoinOptions & FollowOptions} AllOptions */
+
+/** @type {(given: any, ...allowed: string[]) => AllOptions} */
 function options(given = {}, ...allowed) {
   if (!given || typeof given !== 'object') throw new TypeError('options must be an object');
   for (const name of Object.keys(given).filter((name) => !allowed.includes(name))) {
@@ -149,5 +159,6 @@ function optionsAndWork([first, second], needsWork = false) {
 }
 
 module.exports = {
-  SESSION, integer, key, names, notGenerator, options, optionsAndWork, shards, shortText, timeout,
+  SESSION, integer, key, names, notGenerator, options, optionsAndWork, period, shards, shortText,
+  timeout,
 };

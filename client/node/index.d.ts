@@ -63,7 +63,8 @@ export interface Warning {
   event: 'acquired' | 'released' | 'lost' | 'waiting' | 'outage' | 'outage-continues'
     | 'outage-ended' | 'not-released' | 'cannot-evict' | 'overtaken' | 'implausible-interval'
     | 'work-failed' | 'drain-expired' | 'waiting-for-connection' | 'left-fleet' | 'still-running'
-    | 'stalled' | 'no-progress' | 'stuck' | string & {};
+    | 'stalled' | 'no-progress' | 'stuck' | 'overrun' | 'left-open' | 'never-current'
+    | string & {};
   /** One line, with control characters escaped. Its wording may change. */
   message: string;
   /** The same line, under the name that pino reads. It is always set. */
@@ -261,6 +262,85 @@ export function load(db: SqliteDatabase): void;
  */
 export function shardOf(key: Key, shards: number): number;
 
+/** Options of `followOwner`. */
+export interface FollowOptions {
+  /**
+   * Makes a statement throw `Refused` if no owner is current, except in `unfenced`. Use it in a
+   * worker process, to find the calls that have lost their context.
+   * @defaultValue false
+   */
+  requireOwner?: boolean;
+}
+
+/**
+ * Hooks node-postgres, so that each transaction asserts the keys of the current owners. Call it once
+ * at start-up. It changes a pool or a client in place, and returns it. Of the module it returns a
+ * copy, whose new pools and clients are hooked.
+ *
+ * An owner is current in the work of `acquire`, `once`, `claim`, `admit` and `use`, and in that of
+ * a leader, a shard or a periodic job. A statement has the owners that were current at its call, at
+ * its client's checkout, and at its BEGIN. Without any, nothing changes.
+ *
+ * It throws `SetupError` for another driver, pg before 8.21, or a client of a pool that is not
+ * hooked. The first call does so too while a shard's work or an admission runs.
+ * @param target A `pg.Pool`, a `pg.Client`, or the module `pg`.
+ * @param options Whether a statement needs an owner.
+ */
+export function followOwner<Target extends object>(target: Target, options?: FollowOptions): Target;
+// A callback whose result is ignored, such as MikroORM's onPoolCreated, may have this type.
+export function followOwner(target: object): void;
+
+/**
+ * Keeps Prisma from running one owner's calls in another's context. Pass it to `$extends` of a
+ * client whose adapter has a hooked pool, and use only the client that results. The first call in a
+ * block throws `SetupError` if the pool is not hooked.
+ * @param client The client, which Prisma passes.
+ */
+export function prismaExtension<Client>(client: Client): Client;
+
+/**
+ * Returns the owner of the innermost enclosing block, if there is one. A shard's work and an
+ * admission count only after `followOwner`.
+ */
+export function currentOwner(): Owner | undefined;
+
+/**
+ * Calls `work` without a current owner, and returns its result. Use it for VACUUM, and to start a
+ * timer or a worker that should outlive its block. A transaction that has already asserted a key
+ * still needs that key to commit.
+ * @param work Its statements are not fenced, nor are those of the tasks that it starts.
+ */
+export function unfenced<T>(work: () => T | PromiseLike<T>): Promise<T>;
+
+/**
+ * Work in the background, from `Session.every` or `Session.leader`. It logs each error, pauses as
+ * `lead` does with `retry`, and tries again. It handles no signal, and keeps the process alive until
+ * it is stopped or its session closes.
+ */
+export interface Handle {
+  /**
+   * Releases the key, and waits for the work to end. A leader's `signal` is aborted at once. A
+   * job's run keeps its key during the wait.
+   * @param timeout Milliseconds for which it waits, 10,000 by default.
+   */
+  stop(timeout?: Duration): Promise<void>;
+  /** Stops it at the end of an `await using` block. */
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+/** A leader that shares a session, from `Session.leader`. */
+export interface Leader<Db = any> extends Handle {
+  /** Whether this process believes that it leads. It fences nothing, so write inside `use`. */
+  readonly isLeader: boolean;
+  /** The epoch of the present term, or null unless this process leads. */
+  readonly epoch: bigint | null;
+  /**
+   * `Owner.use` for the leader's owner. It throws `Refused` unless this process leads.
+   * @param work Runs with that owner current.
+   */
+  use<T>(work: Work<Db, T>): Promise<T>;
+}
+
 /**
  * Owns any number of keys on two connections, or one on SQLite. It connects at its first call, and
  * keeps the process alive until it is closed. Losses and long waits go to its `logger`.
@@ -369,6 +449,32 @@ export class Session<Db extends Connection = Connection> {
    * @throws {SetupError} if the oldest member has another number of shards, or Fence is too old.
    */
   locate(namespace: string, shards: number, key: Key): Promise<string | null>;
+
+  /**
+   * Starts to campaign for a key in the background, and again after each loss.
+   * @param namespace The group of keys, 1 to 255 bytes.
+   * @param key The key to own, 1 to 1,024 bytes.
+   * @param work Is called at the start of each term. If it returns, the term goes on, and so do the
+   *   tasks that it has started. If it throws, the key is released. It must end when the key is lost.
+   */
+  leader(namespace: string, key: Key, work?: Work<Db, unknown>): Leader<Db>;
+
+  /**
+   * Starts to run a job once in each period, in one of the processes that have called this.
+   *
+   * Only the present period's job runs, also at the start. A failed run is retried until the period
+   * ends, which repeats what it had committed, unless it has called `Owner.finish`.
+   * @param namespace The group of keys, 1 to 255 bytes.
+   * @param key The job's name, 1 to 1,024 bytes.
+   * @param period Whole seconds, as milliseconds or as text. Periods count from 1970 by the
+   *   database's clock, so those of `'1d'` begin at midnight UTC.
+   * @param options `maxHold` limits the time for which a run's lease is renewed.
+   * @param work Is called with the owner and the tick: the period's start in Unix seconds.
+   */
+  every(namespace: string, key: Key, period: Duration,
+    work: (owner: Owner<Db>, tick: number) => unknown): Handle;
+  every(namespace: string, key: Key, period: Duration, options: { maxHold?: Duration },
+    work: (owner: Owner<Db>, tick: number) => unknown): Handle;
 
   /**
    * Ends all waits, leaves all fleets, releases all keys, and closes the connections. A fleet gets
@@ -574,6 +680,13 @@ export class Owner<Db = any> {
    * @param pool A `pg.Pool`.
    */
   wrap<Pool extends { totalCount: number }>(pool: Pool): Pool;
+
+  /**
+   * Makes this owner current for `followOwner`, and returns the result of `work`. It does not
+   * release the key. It throws the loss if the key is known to be lost.
+   * @param work Runs with this owner current.
+   */
+  use<T>(work: Work<Db, T>): Promise<T>;
 
   /**
    * Gives the key up after the calls already made. An owner from `Owner.acquire` also closes its

@@ -1,15 +1,19 @@
 'use strict';
 // Fence for Node. index.d.ts documents the API.
+const { unfenced } = require('./current');
 const { Conflict, ConnectionLost, Contended, FenceError, Refused, SetupError, UnknownOutcome } =
   require('./errors');
 const { load, loadablePath, sqlEdition } = require('./extension');
 const { shardOf } = require('./fleet/hash');
+const { currentOwner, followOwner } = require('./follow');
 const { lead } = require('./lead');
 const { Owner } = require('./owner');
 const { Session } = require('./session');
+const { prismaExtension } = require('./transaction/hook_prisma');
 
 // A literal of plain names, which is what lets an ES module import them by name.
 module.exports = {
   Conflict, ConnectionLost, Contended, FenceError, Owner, Refused, Session, SetupError,
-  UnknownOutcome, lead, load, loadablePath, shardOf, sqlEdition,
+  UnknownOutcome, currentOwner, followOwner, lead, load, loadablePath, prismaExtension, shardOf,
+  sqlEdition, unfenced,
 };

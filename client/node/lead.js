@@ -20,18 +20,18 @@ const isTrouble = (error) => isOutage(error) || driverError(error) instanceof Co
 /**
  * Calls `work` once. Returns `{ result }` if that ends the leading.
  * @param {Lease} lease @param {Owner<unknown>} owner
- * @param {{work: (owner: any) => any, retry?: boolean, pauses: WorkPauses}} leader
+ * @param {{work: (owner: any) => any, retry?: boolean, pauses: WorkPauses, what?: string,
+ *   stopping?: AbortSignal}} leader the last two are a handle's
  */
-async function serve(lease, owner, { work, retry, pauses }) {
+async function serve(lease, owner, { work, retry, pauses, what = 'leading', stopping }) {
   const { session } = lease, { db } = session.calls, end = session.leases.get(lease), began = now();
-  lease.announce();
   // The successor need not wait for work that is slow to notice a loss.
   lease.signal.addEventListener('abort', () => {
     const ms = timeToStop(lease);
     if (ms > 0) setTimeout(() => end?.(), ms).unref();
     else end?.();
   });
-  const interrupted = () => lease.state === 'lost' || session.closing.aborted;
+  const interrupted = () => lease.state === 'lost' || (stopping ?? session.closing).aborted;
   let outage = false;
   try {
     const result = await within(owner, async () => {
@@ -52,7 +52,7 @@ async function serve(lease, owner, { work, retry, pauses }) {
     const failed = isDiskFull(error) || !interrupted() && !outage && !isTrouble(error);
     if (isLockedOut(error) || failed && !retry && !isDiskFull(error)) throw error;
     if (failed || !(error instanceof Refused) && error?.name !== 'AbortError') {
-      logFailedWork(lease, 'leading', error);
+      logFailedWork(lease, what, error);
     }
     pauses.failed(lease, began, failed);
     return null;
@@ -79,6 +79,7 @@ async function lead(connect, namespace, key, ...rest) {
       const lease = new Lease(session, ...names);
       const goal = { ...given, awaitsDatabase: true, resumes: true, answered };
       const owner = await take(lease, goal, () => new Owner(lease)), began = now();
+      if (owner) lease.announce();
       const ended = owner && await unlessStuck(lease, serve(lease, owner, { work, retry, pauses }));
       if (ended) return ended.result;
       // Work that fails at once must not use up epochs at full speed.
@@ -93,4 +94,4 @@ async function lead(connect, namespace, key, ...rest) {
   }
 }
 
-module.exports = { lead };
+module.exports = { lead, serve };

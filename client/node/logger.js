@@ -1,6 +1,7 @@
 'use strict';
 // A session's events, for the application's logger. Without one, warnings are process warnings.
 const { Console } = require('node:console');
+const { withoutOwner } = require('./current');
 const { escape } = require('./errors');
 /** @import { Logger, Warning } from './index' */
 
@@ -43,7 +44,7 @@ class SessionLogger {
     if (typeof logger.info !== 'function' || logger instanceof Console
       || logger.info === console.info) return;
     const entry = this.#entry(event, `${this.#label} ${message}`, about);
-    Promise.resolve().then(() => logger.info?.(entry)).catch(() => {});
+    Promise.resolve().then(() => withoutOwner(() => logger.info?.(entry))).catch(() => {});
   }
 
   /** @type {(...event: Parameters<Warn>) => Warning} */
@@ -63,9 +64,10 @@ class SessionLogger {
   /** @type {Warn} */
   #emit(event, message, about) {
     const warning = this.#entry(event, message, about);
-    if (this.#logger === PROCESS) return void PROCESS.warn(warning);
+    if (this.#logger === PROCESS) return void withoutOwner(() => PROCESS.warn(warning));
     // Later, so that a logger which throws or calls the session cannot disturb the caller's work.
-    Promise.resolve().then(() => this.#logger.warn(warning)).catch(() => PROCESS.warn(warning));
+    Promise.resolve().then(() => withoutOwner(() => this.#logger.warn(warning)))
+      .catch(() => PROCESS.warn(warning));
   }
 
   /**

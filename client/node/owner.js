@@ -2,11 +2,12 @@
 // Ownership of one key. index.d.ts documents the public members.
 const check = require('./arguments');
 const { SQL } = require('./connection/statements');
+const { hooks, only } = require('./current');
 const { escape } = require('./errors');
 const { take } = require('./lease/campaign');
-const { inside } = require('./lease/scope');
 const { SessionState } = require('./lease/session_state');
 const { Lease } = require('./lease/states');
+const { Block } = require('./transaction/block');
 const { Transactions } = require('./transaction/of_application');
 const { OwnerCalls } = require('./transaction/owner_calls');
 const { get, put } = require('./transaction/values');
@@ -24,6 +25,7 @@ class Owner {
   #lease; #transactions; #calls;
   /** @type {Promise<void> | undefined} */
   #ended;
+  #wasCurrent = false;
 
   /** @param {Lease} lease @param {import('./lease/job').Job} [job] */
   constructor(lease, job) {
@@ -31,13 +33,21 @@ class Owner {
     this.#transactions = new Transactions(lease, job);
     this.#calls = new OwnerCalls(this.#transactions);
     lease.session.leases.set(lease, () => this.#end('release'));
+    lease.asOwner = (abort) =>
+      hooks.installed ? only([new Block(this.#transactions, this)], abort) : abort();
+  }
+
+  /** @type {Block['run']} */
+  #inBlock(work) {
+    this.#wasCurrent = true;
+    return new Block(this.#transactions, this).run(work);
   }
 
   static {
     within = async (owner, work) => {
       let result;
       try {
-        result = await inside({ lease: owner.#lease }, work, owner);
+        result = await owner.#inBlock(work);
       } catch (thrown) {
         const error = await owner.#transactions.explain(thrown);
         await owner.#leave('failure').catch(() => {});
@@ -88,6 +98,14 @@ class Owner {
 
   progress() { this.#lease.stallWatch.note(); }
 
+  /** @type {Block['run']} */
+  async use(work) {
+    if (typeof work !== 'function') throw new TypeError('use needs a function');
+    check.notGenerator(work);
+    this.#lease.limits.guard();
+    return await this.#inBlock(work);
+  }
+
   get assertion() { return this.#transactions.assertion; }
   /** @param {unknown} db */
   assertOn(db) { return this.#transactions.assertOn(db); }
@@ -98,6 +116,11 @@ class Owner {
 
   async release() {
     if (this.#calls.inner) throw new Error('cannot release the key inside its transaction');
+    if (hooks.installed && !this.#wasCurrent && !this.#lease.group) {
+      this.#lease.session.logger.warnOnce('never-current', 'a key was acquired without work, so'
+        + ' followOwner has fenced nothing for it', 'pass the work to acquire, or call owner.use',
+      { subject: this.#lease });
+    }
     await this.#leave('release');
   }
 
@@ -123,16 +146,18 @@ class Owner {
     if (turn) await this.#calls.awaitEarlier(turn, steps && cause !== 'release');
     // A release in the application's transaction would let a failed job's writes commit.
     const settles = cause === 'success' || cause === 'release' && !steps;
-    let released = false;
+    let released = false, mayPass = false;
     try {
       if (settles) released = await transactions.settle();
+      mayPass = !released && (cause === 'success' || cause === 'failure' && !lease.resumes);
     } finally {
       const blocked = !released && await transactions.blocksRelease();
+      if (mayPass) transactions.passRelease();
       lease.drop();
       Promise.resolve(turn).then(() => queue.leave());
       if (blocked) releases.giveUpLater(lease);
       else if (released) lease.announceRelease();
-      else await releases.giveUp(lease);
+      else if (!transactions.outlasted) await releases.giveUp(lease);
       leases.delete(lease);
     }
   }

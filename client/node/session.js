@@ -4,6 +4,7 @@ const check = require('./arguments');
 const { shardOf } = require('./fleet/hash');
 const { Member } = require('./fleet/member');
 const { Roster } = require('./fleet/roster');
+const { Leader, every } = require('./handles');
 const { Fleet, Shard } = require('./join');
 const { take } = require('./lease/campaign');
 const { Job } = require('./lease/job');
@@ -11,6 +12,13 @@ const { SessionState } = require('./lease/session_state');
 const { Lease } = require('./lease/states');
 const { Owner, within } = require('./owner');
 /** @import { Duration, Key, SessionOptions } from './index' */
+
+/**
+ * The database would object only in the background.
+ * @type {(namespace: unknown, key: unknown) => [string, string]}
+ */
+const namesOfHandle = (namespace, key) =>
+  [check.shortText('namespace', namespace), check.shortText('key', check.key(key), 1024)];
 
 class Session {
   #state;
@@ -55,6 +63,21 @@ class Session {
     this.#state.logger.warnOnce('implausible-interval',
       `minInterval: ${given} is in milliseconds, so the job can run again after ${given / 1000} s`,
       `write '${given}ms', '${given}s' or '${given}h' to say which you mean`, { subject: lease });
+  }
+
+  /** @param {string} namespace @param {Key} key @param {unknown} [given] */
+  leader(namespace, key, given) {
+    const [, work] = check.optionsAndWork([undefined, given]);
+    check.notGenerator(work);
+    return new Leader(this.#state, namesOfHandle(namespace, key), work);
+  }
+
+  /** @type {(namespace: string, key: Key, period: Duration, ...rest: any[]) => unknown} */
+  every(namespace, key, period, ...rest) {
+    const [options, work] = check.optionsAndWork(rest, true);
+    check.notGenerator(work);
+    return every(this.#state, namesOfHandle(namespace, key),
+      { ...check.options(options, 'maxHold'), period: check.period(period), work });
   }
 
   /** @type {(namespace: string, shards: number, ...rest: any[]) => Promise<Fleet>} */

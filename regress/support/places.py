@@ -4,6 +4,8 @@ A test that also asks for the engine "sql" gets the SQL edition: `place` and `ur
 application's role, and `database` as the installer."""
 import contextlib
 import itertools
+import sys
+from pathlib import Path
 
 import log_file
 import pytest
@@ -11,7 +13,7 @@ import released_build
 import variant
 from databases import open_database
 from pgserver import Server, url_of
-from program import Program
+from program import Program, wait_until
 from sql_edition import APP, INSTALLER, SqlServer
 from templates import new_database, released_database
 
@@ -112,3 +114,19 @@ def own_server(engine, without, conf):
         if engine == "sql" and (delay := conf.get("fence.evict_after")):
             server.sql_as(INSTALLER, f"SELECT fence.fence_config('evict_after', {delay})")
         yield server
+
+
+@pytest.fixture(name="proxy")
+def start_proxy(start, place_server, place):
+    proxy = start(sys.executable, variant.TOP / "regress/support/proxy.py",
+                  Path(place_server.folder, f".s.PGSQL.{place_server.port}"), takes_orders=True)
+    proxy.port = int(wait_until(proxy.said))
+    proxy.dsn = f"{place[1]} port={proxy.port}"
+
+    def obey(order):
+        lines = proxy.said().count("\n")
+        proxy.order(order)
+        wait_until(lambda: proxy.said().count("\n") > lines)
+        return int(proxy.said().split()[-1])
+    proxy.obey = obey
+    return proxy

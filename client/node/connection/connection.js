@@ -2,6 +2,7 @@
 // One connection that is opened on demand, and opened again after it broke. Its engine is known
 // only once `connect` has returned. postgresql.js and sqlite.js have the two kinds. `call` has the
 // rule that each call of the client commits by itself, at READ COMMITTED.
+const { withoutOwner } = require('../current');
 const { ConnectionLost, FenceError, SetupError, driverError, refusalIn } = require('../errors');
 const { cancel } = require('./cancel_statement');
 const { Deadline } = require('./deadline');
@@ -28,7 +29,7 @@ const EMPTY = { pg: ';', sqlite: ';' };
 /** A mistake in `connect`, which no later attempt repairs. */
 class WrongConnection extends TypeError {}
 
-/** The connections in use. Sharing one would mix transactions. */
+/** The connections in use. Sharing one would mix transactions. They bypass the hook. */
 const taken = new WeakSet();
 
 /** @param {Engine | null} engine */
@@ -110,7 +111,7 @@ class Connection {
   /** @param {number} deadline */
   async #open(deadline) {
     let wanted = true, returned = false;
-    const call = (async () => this.#connect())().finally(() => { returned = true; });
+    const call = withoutOwner(async () => this.#connect()).finally(() => { returned = true; });
     this.#connecting = true;
     try {
       await this.timer.wait(deadline, (done) => {
@@ -261,4 +262,4 @@ class Connection {
   }
 }
 
-module.exports = { Connection };
+module.exports = { Connection, taken };

@@ -10,6 +10,10 @@ const { isFatal, lost, standingFor } = require('./transient_errors');
 // Results are read as text and skip the application's type parsers, which could round an epoch.
 const types = { getTypeParser: () => String };
 
+/** @type {(sql: Sql, values: unknown[]) => object} */
+const queryOf = ({ pg: text, secret }, values) =>
+  ({ text, values: withSecret(values, secret), types, rowMode: 'array' });
+
 const CANNOT_EVICT = '01Z01';
 const INSTALL = 'install the server package postgresql-MAJOR-fence';
 /** @type {Record<string, string>} */
@@ -147,9 +151,7 @@ class Postgresql {
 
   /** @param {Sql} sql @param {unknown[]} values @param {Limits} limits */
   run(sql, values, limits) {
-    const { pg: text, secret } = sql;
-    const query = { text, values: withSecret(values, secret), types, rowMode: 'array' };
-    return this.#send(query, sql, values, limits);
+    return this.#send(queryOf(sql, values), sql, values, limits);
   }
 
   /**
@@ -229,4 +231,4 @@ class Postgresql {
   }
 }
 
-module.exports = { Postgresql };
+module.exports = { Postgresql, pairOf, queryOf };

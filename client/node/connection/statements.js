@@ -58,6 +58,14 @@ const OWNERS = 'FROM fence.fence_candidates WHERE namespace = ? AND position = 0
 /** @type {(text: unknown) => boolean} */
 const isTrue = (text) => text === 'true' || `${text}` === '1';
 
+/**
+ * A read-only transaction gets no row. Only the server knows which those are.
+ * @type {(name: string, count: number) => Sql}
+ */
+const ifWritable = (name, count) => each(`SELECT pg_catalog.pg_backend_pid()::text, ${XID},`
+  + ` fence.${call(name, count)}::text`
+  + " WHERE pg_catalog.current_setting('transaction_read_only') = 'off'", '', WRITER);
+
 const SQL = {
   // Campaigns came with fence_depose, and on SQLite with format 6.
   probe: read(`SELECT ${has('fence_depose')}, ${has('fence_once')},`
@@ -108,6 +116,24 @@ const SQL = {
   requireXid: read("SELECT CASE WHEN pg_catalog.pg_current_xact_id()::text = ? THEN '0'"
     + " ELSE 'the transaction of fencedb has ended early' END::integer"),
   status: read('SELECT pg_catalog.pg_xact_status(?::xid8)'),
+  assertIfWritable: ifWritable('fence_assert', 4),
+  stepIfWritable: ifWritable('fence_step', 5),
+  // Whether a backend's transaction has written, apart from its assertions. Each of those takes a
+  // transaction ID, so only the locks tell. A table that it has created or dropped may have no row.
+  hasWritten: read('SELECT EXISTS (SELECT FROM pg_catalog.pg_locks AS l'
+    + ' LEFT JOIN pg_catalog.pg_class AS c ON c.oid = l.relation'
+    + " WHERE l.pid = ? AND l.locktype IN ('relation', 'object')"
+    + " AND l.mode NOT IN ('AccessShareLock', 'RowShareLock')"
+    + " AND (c.relkind IN ('i', 'S', 't') OR c.relname = 'assertion'"
+    + " AND c.relnamespace = pg_catalog.to_regnamespace('fence_internal')) IS NOT TRUE)::text"),
+  // The label and epoch of the first known owner after an epoch, whether or not it still is one.
+  successor: read(`SELECT next_label, next_epoch FROM fence.fence_history ${OF_KEY}`
+    + ` AND next_epoch > ? UNION ALL SELECT label, epoch ${OWNERS} AND key = ? AND epoch > ?`
+    + ' ORDER BY 2 LIMIT 1'),
+  // In Unix milliseconds.
+  clock: read('SELECT floor(extract(epoch FROM pg_catalog.clock_timestamp()) * 1000)::text',
+    "SELECT CAST((julianday('now') - 2440587.5) * 86400000 AS INTEGER)"),
+  beginReadOnly: each('BEGIN READ ONLY'),
   begin: each('BEGIN', 'BEGIN IMMEDIATE'),
   beginReadCommitted: each('BEGIN ISOLATION LEVEL READ COMMITTED', 'BEGIN IMMEDIATE'),
   savepoint: each('SAVEPOINT fence_owner'),

@@ -2,8 +2,11 @@
 // Counts the work and admissions of one shard, waits for them when it stops, and then releases it.
 const { once, setMaxListeners } = require('node:events');
 const { pause } = require('../clock');
+const { hooks } = require('../current');
 
 class Drain {
+  /** Work and admissions that run without a block, because the process has no hook. */
+  static withoutBlock = 0;
   #shard;
   #stopping = new AbortController();
   stopping = this.#stopping.signal;
@@ -39,7 +42,7 @@ class Drain {
 
   /** @param {unknown} [reason] */
   stop(reason) {
-    this.#stopping.abort(reason);
+    this.lease.asOwner(() => this.#stopping.abort(reason));
     if (this.#users === 0) this.#drained.abort();
   }
 
@@ -49,9 +52,12 @@ class Drain {
     // If every start counted, a stream of admissions that all hang would keep the shard.
     if (this.#users++ === 0) stallWatch.note();
     stallWatch.idle = false;
+    const { installed } = hooks;  // on Node 20, a block slows every promise
+    if (!installed) Drain.withoutBlock += 1;
     try {
-      return await work(this.#shard);
+      return await (installed ? this.#shard.use(work) : work(this.#shard));
     } finally {
+      if (!installed) Drain.withoutBlock -= 1;
       stallWatch.note();
       stallWatch.idle = --this.#users === 0;
       if (stallWatch.idle && this.stopping.aborted) this.#drained.abort();

@@ -2,6 +2,7 @@
 // Runs the work of a member's shards.
 const { now } = require('../clock');
 const { isOutage } = require('../connection/transient_errors');
+const { outside } = require('../current');
 const { Refused, driverError, hide, refusalIn } = require('../errors');
 const { WorkPauses, logFailedWork } = require('../lease/failed_work');
 /** @import { Lease } from '../lease/states' */
@@ -27,7 +28,7 @@ class ShardWork {
   start(drain, work, onError) {
     const { lease } = drain, began = now();
     this.#running.add(lease);
-    drain.use((shard) => lease.stallWatch.watch(() => work(shard))).then(() => {
+    outside(() => drain.use((shard) => lease.stallWatch.watch(() => work(shard)))).then(() => {
       this.#running.delete(lease);
       this.#pauses.reset(lease);
     }, (error) => {

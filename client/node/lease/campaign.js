@@ -62,7 +62,7 @@ class Campaign {
 
   /** @param {Goal} goal */
   async #persist({ wait = Infinity, awaitsDatabase = wait < Infinity, epoch, writer, job,
-    answered = false, resumes }) {
+    answered = false, resumes, standsBy = resumes }) {
     const session = this.#session, lease = this.#lease, began = now();
     // A guess at a deadlock can be wrong, so it ends only a wait that nothing else would.
     const endless = wait === Infinity, { hasConnected } = session.dialer;
@@ -101,7 +101,7 @@ class Campaign {
       } else if (!warned && now() >= Math.max(began + LONG_WAIT, session.failoverToldUntil)) {
         warned = true;
         // To wait is a standby's normal state.
-        this.#tell(obstacle, resumes && !obstacle.detail.failover ? 'info' : 'warn');
+        this.#tell(obstacle, standsBy && !obstacle.detail.failover ? 'info' : 'warn');
       }
       const floor = obstacle.code === 'ZF016' ? 2 * this.#position : 50;
       const ms = Math.min(Math.max((now() - this.#movedAt) / 10, floor), 500);
@@ -198,6 +198,7 @@ class Campaign {
   async #awaitCommit(began, endless) {
     const session = this.#session, name = `${this.#lease}`, earlier = releasedInside.get(name);
     if (!earlier || earlier.lease.session.sqlite !== session.sqlite) return null;
+    if (now() >= earlier.until) return null;
     const open = earlier.xid
       ? await session.call(SQL.status, [earlier.xid]).then(({ rows }) => rows[0][0], () => null)
         === 'in progress'
@@ -223,6 +224,7 @@ class Campaign {
  * @property {string} [writer] of that claim
  * @property {boolean} [awaitsDatabase] even for the first connection; by default, with a limit
  * @property {boolean} [resumes] the key is for a leader or a fleet
+ * @property {boolean} [standsBy] a long wait is normal; by default, if it `resumes`
  * @property {boolean} [answered] an earlier campaign of this call was, so errors do not end it
  * @property {Job} [job] the key is needed only while this is due
  */

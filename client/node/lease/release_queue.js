@@ -12,18 +12,18 @@ const { endFailoverWait } = require('./failover_claim');
 
 /**
  * The keys that this process has lately released in a transaction of the application's.
- * @type {Map<string, {lease: Lease, xid?: string, at: number}>}
+ * @type {Map<string, {lease: Lease, xid?: string, at: number, until: number}>}
  */
 const releasedInside = new Map();
 
-/** @param {Lease} lease @param {string} [xid] */
-function noteReleaseInside(lease, xid) {
+/** @param {Lease} lease @param {string} [xid] @param {number} until when to stop waiting for it */
+function noteReleaseInside(lease, xid, until = Infinity) {
   for (const [name, earlier] of releasedInside) {
     if (earlier.at > now() - earlier.lease.session.lease) break;
     releasedInside.delete(name);
   }
   releasedInside.delete(`${lease}`);
-  releasedInside.set(`${lease}`, { lease, xid, at: now() });
+  releasedInside.set(`${lease}`, { lease, xid, at: now(), until });
 }
 
 /**

@@ -1,24 +1,31 @@
 'use strict';
-// The callbacks that the running code is inside of.
-const { AsyncLocalStorage } = require('node:async_hooks');
+// The blocks and transactions whose callbacks the running code is inside of.
+const { enclosing, hooks, storage } = require('../current');
 
-/** @typedef {{lease: import('./states').Lease, transaction?: object}} Scope */
+/**
+ * @typedef {object} Scope
+ * @property {import('./states').Lease} lease @property {object} [transaction]
+ * @property {(outer: unknown) => boolean} [replaces] of a block
+ */
 
-/** @type {AsyncLocalStorage<Scope[]>} */
-const storage = new AsyncLocalStorage();
 /** @type {Set<Scope>} */
 const running = new Set();
 
-const scopes = () => storage.getStore()?.filter((scope) => running.has(scope)) ?? [];
+/** @type {() => Scope[]} */
+const scopes = () => enclosing().filter((scope) => running.has(scope));
 
 /** @type {<A, T>(scope: Scope, work: (argument: A) => T, argument: A) => Promise<Awaited<T>>} */
 const inside = async (scope, work, argument) => {
+  const outer = enclosing().filter((one) => running.has(one) || one.unfenced
+    || hooks.installed && one.replaces && !scope.replaces?.(one));
   running.add(scope);
   try {
-    return await storage.run([...scopes(), scope], work, argument);
+    // The result is awaited inside the context, because it may be a lazy query.
+    return await storage.run([...outer, scope], async () => await work(argument));
   } finally {
     running.delete(scope);
-    if (running.size === 0) storage.disable();  // while enabled, it slows every promise
+    // While enabled, it slows every promise.
+    if (running.size === 0 && !hooks.installed) storage.disable();
   }
 };
 

@@ -18,6 +18,8 @@ class SessionState {
   leases = new Map();
   /** For each fleet, what settles when it has left. @type {Set<Promise<void>>} */
   fleets = new Set();
+  /** Of leaders and periodic jobs, until they stop. @type {Set<{stop(): Promise<void>}>} */
+  handles = new Set();
   /** The end of the wait after a failover, if that was logged. */
   failoverToldUntil = -Infinity;
   #closing = new AbortController();
@@ -61,6 +63,7 @@ class SessionState {
   close() { return this.#closed ??= this.#close(); }
 
   async #close() {
+    if (this.handles.size > 0) await Promise.all([...this.handles].map((one) => one.stop()));
     this.#closing.abort(new FenceError('the session is closed'));
     const timer = setTimeout(() => {
       // A fleet's drain has its own limit.

@@ -37,6 +37,8 @@ class Lease {
   /** Made on demand, because it is larger than all the rest. @type {AbortController | undefined} */
   #lost;
   limits = { guard: () => { if (this.loss) throw this.loss; } };
+  /** Calls the listeners of its signals, which may write. @type {(abort: () => void) => void} */
+  asOwner = (abort) => abort();
 
   /**
    * @param {SessionState} session @param {string} namespace @param {string} key
@@ -173,7 +175,7 @@ class Lease {
     if (state === 'lost') logger.warn('lost', message, { subject: this, error });
     outage.forget(this);
     renewal.remove(this);
-    this.#lost?.abort(error);
+    if (this.#lost) this.asOwner(() => this.#lost?.abort(error));
     return error;
   }
 

@@ -2,15 +2,11 @@
 // Watches what the application does with the connection of an owner's transaction. Once that
 // connection has broken, no server can tell whether the application's own COMMIT was on its way.
 const { SQL } = require('../connection/statements');
+const { controlsIn } = require('./control');
 /** @import { Connection } from '../connection/connection' */
 
-/** Comments, and everything in quotes. */
-const INERT = new RegExp([/--.*/, /\/\*[^]*?\*\//, /\be'[^'\\]*(?:(?:\\[^]|'')[^'\\]*)*'/,
-  /'[^']*'/, /"[^"]*"/, /(\$\w*\$)[^]*?\1/].map(({ source }) => source).join('|'), 'gi');
-
-/** Whether a text has a statement that commits. @type {(text: string) => boolean} */
-const commits = (text) => /\b(commit|end)\b/i.test(text)
-  && /(^|;)\s*(commit|end)\b/i.test(text.replace(INERT, ' '));
+/** @type {(text: string) => boolean} */
+const commits = (text) => controlsIn(text).some(({ kind }) => kind === 'commit');
 
 /**
  * Replaces a method of one object, until the result is called.

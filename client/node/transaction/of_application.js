@@ -18,7 +18,7 @@ const unwrap = (db) => typeof db?.session?.client === 'object' ? db.session.clie
 
 const ignore = () => {};
 
-/** Marks a client of a wrapped pool. */
+/** Marks a client that is hooked, or of a wrapped pool. */
 const WRAPPED = Symbol.for('fencedb.wrapped');
 
 /**
@@ -124,8 +124,16 @@ class Transactions {
   own = new Set();
   /** The application's. `xid` is undefined on SQLite. @type {{query: Query, xid?: string}[]} */
   #asserted = [];
-  /** The application has asserted the key itself, or has taken the assertion to do so. */
-  #exposed = false;
+  /** Those of their queries whose transactions are among `hooked`. */
+  #seenByHook = new WeakSet();
+  /** The key may have been asserted on a connection of the application's. */
+  exposed = false;
+  /** In the open transactions of hooked clients. @type {Set<import('./assertion').Assertion>} */
+  hooked = new Set();
+  /** The block has ended, and the last of those transactions releases the key. */
+  outlasted = false;
+  /** The label and epoch of the next owner, once asked for. @type {Promise<any> | undefined} */
+  successor;
 
   /** @param {Lease} lease @param {import('../lease/job').Job} [job] */
   constructor(lease, job) {
@@ -137,7 +145,7 @@ class Transactions {
     const { lease } = this, [sql, values] = portable(lease, 'fence_assert');
     lease.limits.guard();
     lease.stallWatch.note();  // the client does not see it run
-    this.#exposed = true;
+    this.exposed = true;
     if (this.steps) this.steps.explicit = true;  // no step tells whether that transaction commits
     const text = lease.session.sqlite ? sql : numbered(sql), strings = sql.split('?');
     const toJSON = () => ({ text });  // hides the writer
@@ -160,9 +168,10 @@ class Transactions {
     const remember = (xid) => {
       lease.stallWatch.note();
       if ([...this.own].some((own) => own.xid === xid)) return;
+      if ([...this.hooked].some((one) => one.xid === xid)) this.#seenByHook.add(query);
       const others = this.#asserted.filter((other) => other.xid !== xid);
       this.#asserted = [...others.slice(1 - REMEMBERED), { query, xid }];
-      this.#exposed = true;
+      this.exposed = true;
     };
     if (lease.session.sqlite) {
       lease.limits.guard();
@@ -194,6 +203,7 @@ class Transactions {
   async #open() {
     const { lease } = this, { session } = lease, open = [];
     for (const { query, xid } of this.#asserted) {
+      if (xid && this.#seenByHook.has(query)) continue;
       // SQLite refuses an assertion outside a transaction.
       const isOpen = xid ? (await session.call(SQL.status, [xid])).rows[0][0] === 'in progress'
         : !lease.loss && await (async () => query(...portable(lease, 'fence_assert')))()
@@ -201,6 +211,24 @@ class Transactions {
       if (isOpen) open.push({ query, xid });
     }
     return open;
+  }
+
+  /** The hooked transactions that decide the job. Others may be using their clients. */
+  async #openWriters() {
+    const { session } = this.lease, writers = [];
+    for (const one of [...this.hooked]) {
+      const decides = this.#asserted.some(({ xid }) => xid === one.xid)
+        || await one.hasWritten((sql, values) => session.call(sql, values));
+      if (decides || one.isEnding) writers.push(one);
+    }
+    return writers;
+  }
+
+  /** At the block's end, leaves the release to hooked transactions that are still open. */
+  passRelease() {
+    const { lease, hooked: [first] } = this;
+    this.outlasted = Boolean(first) && !lease.loss;
+    if (this.outlasted) noteReleaseInside(lease, first.xid, lease.expiresAt);
   }
 
   /**
@@ -211,7 +239,7 @@ class Transactions {
   async explain(thrown) {
     const { lease } = this;
     hide(thrown, lease.writer);
-    if (thrown instanceof FenceError || !this.#exposed) return thrown;
+    if (thrown instanceof FenceError || !this.exposed) return thrown;
     const error = driverError(thrown), refusal = refusalIn(error);
     if (refusal instanceof Refused) return lease.noteIfMine(refusal);
     if (isBreak(error)) return lease.explain(thrown);
@@ -235,7 +263,9 @@ class Transactions {
       return [];
     });
     const last = open.length === 1 && !lease.loss ? open[0] : undefined;
-    if (steps) await steps.end(last?.query);
+    const writers = steps && !lease.loss ? await this.#openWriters() : [];
+    if (writers.length === 0) await steps?.end(last?.query);
+    else if (writers.length + open.length > 1 || !writers[0].takeMark()) throw steps?.whyNotDone();
     if (!last) return false;
     lease.limits.guard();
     lease.noteReleaseSent();

@@ -60,10 +60,11 @@ def test_on_the_sql_edition(place, database, sql_server):
 
 
 @pytest.mark.parametrize("engine", ["sqlite", "postgresql"])
-def test_fleets(place, database):
+@pytest.mark.parametrize("name", ["fleets", "handles"])
+def test_work_in_the_background(place, database, name):
     passes(database, {"SQLITE_FILE": place[1]} if place[0] == "sqlite" else
            {**place.server.variables(), "PGDATABASE": conninfo_to_dict(place[1])["dbname"]},
-           ["fleets"])
+           [name])
 
 
 @pytest.mark.parametrize("engine", ["postgresql"])

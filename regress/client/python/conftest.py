@@ -1,13 +1,10 @@
 import functools
 import sys
 import threading
-from pathlib import Path
 
 import pytest
-import variant
 from client.current_owner.stage import Stage
 from client.python.either import PACKAGE, connector, fencedb, inside
-from program import wait_until
 
 PRELUDE = """
 import asyncio, os, signal, sqlite3, sys, time, warnings, fencedb, psycopg
@@ -70,20 +67,6 @@ def make_pools(place, awaits):
 def run_program(place, bank, start):
     return lambda text, **options: start(sys.executable, "-c", PRELUDE + text, *place[:2],
                                          environment=PACKAGE, **options)
-
-
-@pytest.fixture(name="proxy")
-def start_proxy(start, place_server, place):
-    proxy = start(sys.executable, variant.TOP / "regress/support/proxy.py",
-                  Path(place_server.folder, f".s.PGSQL.{place_server.port}"), takes_orders=True)
-    proxy.dsn = f"{place[1]} port={wait_until(proxy.said).strip()}"
-
-    def obey(order):
-        lines = proxy.said().count("\n")
-        proxy.order(order)
-        wait_until(lambda: proxy.said().count("\n") > lines)
-    proxy.obey = obey
-    return proxy
 
 
 @pytest.fixture(name="stage")

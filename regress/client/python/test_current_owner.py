@@ -116,15 +116,11 @@ class Player:
 
     async def trips(self, step):
         await self.play(step.steps)  # a driver may prepare each statement at its first use
-        before = self.count_trips()
+        before = self.proxy.obey("trips")
         await self.play(step.steps)
         most = int(step.text) + (self.last_trips if step.text[0] == "+" else 0)
-        self.last_trips = self.count_trips() - before
+        self.last_trips = self.proxy.obey("trips") - before
         assert bool(most) <= self.last_trips <= most
-
-    def count_trips(self):
-        self.proxy.obey("trips")
-        return int(self.proxy.said().split()[-1])
 
     async def for_leases(self, step):
         end = time.monotonic() + int(step.text) * SHORT_LEASE

@@ -1,0 +1,31 @@
+'use strict';
+// Fences an application's own database calls while an owner is current. index.d.ts documents it.
+const check = require('./arguments');
+const { hooks } = require('./current');
+const { SetupError } = require('./errors');
+const { Drain } = require('./fleet/drain');
+const { currentBlocks } = require('./transaction/block');
+const { hookClient, hookModule, hookPool } = require('./transaction/hook_pg');
+
+/** @param {any} target @param {unknown} [options] */
+function followOwner(target, options) {
+  const { requireOwner } = check.options(options, 'requireOwner');
+  const hook = target?.Pool && target.Client ? hookModule
+    : typeof target?.totalCount === 'number' ? hookPool
+      : typeof target?.escapeLiteral === 'function' && hookClient;
+  if (!hook) {
+    throw new SetupError('followOwner takes a pg.Pool, a pg.Client or the module pg, not'
+      + ` ${target?.constructor?.name ?? target}; with another driver, use owner.assertOn`);
+  }
+  if (Drain.withoutBlock > 0) {
+    throw new SetupError("a shard's work or an admission is already running, and would stay"
+      + ' unfenced; call followOwner before session.join');
+  }
+  const hooked = hook(target, { requireOwner });
+  hooks.installed = true;
+  return hooked;
+}
+
+const currentOwner = () => currentBlocks().blocks.at(-1)?.owner;
+
+module.exports = { currentOwner, followOwner };

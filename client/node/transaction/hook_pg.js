@@ -1,0 +1,228 @@
+'use strict';
+// The hook for node-postgres. docs/internals/hooks.md lists what it replaces.
+const { taken } = require('../connection/connection');
+const { bound, outside } = require('../current');
+const { Refused, SetupError } = require('../errors');
+const { Block, currentBlocks } = require('./block');
+const { Guard } = require('./guard');
+const { GuardedCall, afterBreak } = require('./guarded_call');
+const { clientForProbe, requireExtension } = require('./hook_prisma');
+const { WRAPPED } = require('./of_application');
+const { inCallersContext, queryFor } = require('./pg_query');
+
+/** @typedef {{requireOwner?: boolean, pool?: any}} Settings */
+
+const OF_PLAIN_POOL = 'this client belongs to a pg.Pool, which would mix up the owners of its'
+  + ' callers; give followOwner the pool instead';
+
+/** @type {WeakMap<object, HookedClient>} */
+const clients = new WeakMap();
+/** @type {WeakMap<object, Settings>} */
+const pools = new WeakMap();
+const ignore = () => {};
+
+/**
+ * Replaces a method of one object, and returns the original. A tracer may patch the class later.
+ * @type {(object: any, name: string, method: Function) => (...words: any[]) => any}
+ */
+function replace(object, name, method) {
+  const own = Object.hasOwn(object, name) && object[name];
+  Object.defineProperty(object, name, { value: method, configurable: true, writable: true });
+  return (...words) => (own || Object.getPrototypeOf(object)[name]).apply(object, words);
+}
+
+/**
+ * Makes the ends of those blocks wait until the result is called.
+ * @param {Block[]} blocks @param {number} at when the application asked, by `Block.clock`
+ */
+function track(blocks, at = Block.clock) {
+  let done = ignore;
+  const call = blocks.length > 0 && new Promise((resolve) => { done = () => resolve(null); });
+  if (call) for (const block of blocks) if (at < block.endedAt) block.track(call);
+  return done;
+}
+
+class HookedClient {
+  #guard; #emit;
+  /** While a checkout's callback runs, as that of `pool.query` does, when it was asked for. */
+  #askedAt = Infinity;
+
+  /** @param {any} client @param {Settings} settings */
+  constructor(client, settings) {
+    this.settings = settings;
+    this.#guard = new Guard(client, replace(client, 'query', this.#query.bind(this)));
+    this.#emit = replace(client, 'emit', this.#onEvent.bind(this));
+    const connect = replace(client, 'connect', (/** @type {unknown[]} */ ...words) => {
+      const callbacks = words.map(bound);
+      return outside(() => connect(...callbacks));
+    });
+    const end = replace(client, 'end', (/** @type {unknown} */ given) => {
+      const callback = bound(given), { queue } = this.#guard;
+      if (!client.pipeline || queue.idle) return end(callback);
+      const ended = queue.run(() => this.#guard.settle()).then(() => end(callback));
+      return callback ? undefined : ended;
+    });
+    client[WRAPPED] = true;
+    clients.set(client, this);
+  }
+
+  /** @param {any[]} given */
+  #query(...given) {
+    const guard = this.#guard, { client } = guard, { pool, requireOwner } = this.settings;
+    const words = inCallersContext(given);
+    const { blocks, unfenced } = taken.has(client) ? { blocks: [], unfenced: true }
+      : currentBlocks();
+    if (!unfenced || blocks.length > 0) blocks.unshift(...guard.lentTo ?? []);
+    const isOfPlainPool = client.release && !pool;
+    const isNeeded = blocks.length > 0 || guard.hasOwnedTransaction || !guard.queue.idle
+      || guard.brokeUnderOwner || requireOwner && !unfenced;
+    if (isOfPlainPool && !taken.has(client)) throw new SetupError(OF_PLAIN_POOL);
+    if (!isNeeded || (words[0] ?? null) === null) return guard.query(...words);
+
+    const query = queryFor(guard, words), at = Math.min(this.#askedAt, Block.clock);
+    const done = track(blocks, at);
+    const call = new GuardedCall(guard, query,
+      { blocks, unfenced, requireOwner, at, check: () => requireExtension(pool) });
+    // pg's own timer starts only when the statement has had its turn.
+    const timeout = words[0].query_timeout || client.connectionParameters?.query_timeout;
+    const timer = timeout
+      && setTimeout(() => query.answer(new Error('Query read timeout')), timeout);
+    call.onSend = () => {
+      clearTimeout(timer);
+      if (query.streams) done();  // the application may never close it
+    };
+    this.#enqueue(() => call.run()).then(() => {
+      clearTimeout(timer);
+      done();
+    });
+    return query.returned;
+  }
+
+  /** @param {() => Promise<unknown>} work */
+  async #enqueue(work) {
+    const guard = this.#guard;
+    await guard.queue.run(work);
+    process.nextTick(() => {  // after the answer, whose callback may send more
+      if (!guard.isBroken && guard.client.readyForQuery) guard.client.emit('drain');
+    });
+  }
+
+  /** @param {string} event @param {unknown[]} words */
+  #onEvent(event, ...words) {
+    const guard = this.#guard, { pool } = this.settings;
+    const wasBroken = guard.isBroken, isBusy = !guard.queue.idle;
+    guard.hear(event);
+    if (guard.isBroken && !wasBroken && (isBusy || guard.hasOwnedTransaction)) {
+      const blocks = [...guard.assertions.values()].flatMap((one) => one.blocks);
+      guard.brokeUnderOwner = true;
+      this.#enqueue(() => afterBreak(guard)).then(track([...blocks, ...guard.begunIn]));
+    }
+    if (event === 'drain' && isBusy) return false;
+    const emit = () => outside(() => this.#emit(event, ...words));
+    if (event !== 'error' || !guard.brokeUnderOwner) return emit();
+    // An eviction must not end the process. The borrower's statements report it as the loss, and
+    // the pool discards the client at its release.
+    if (guard.lentTo || guard.client.listenerCount('error') === 0) return false;
+    pool?.on('error', ignore);
+    try {
+      return emit();
+    } finally {
+      pool?.off('error', ignore);
+    }
+  }
+
+  /** @param {Block[]} blocks @param {number} askedAt @param {() => void} borrow */
+  lend(blocks, askedAt, borrow) {
+    const guard = this.#guard, { client } = guard, { release } = client;
+    let isReleased = false;
+    client.release = (/** @type {unknown} */ error) => {
+      if (!isReleased) this.#takeBack();
+      isReleased = true;
+      // `pool.query` would discard a sound client after each refusal.
+      if (error instanceof Refused) error = undefined;
+      return outside(() => release(error));  // the pool may open a socket for the next caller
+    };
+    [guard.lentTo, this.#askedAt] = [blocks, askedAt];
+    try {
+      borrow();
+    } finally {
+      this.#askedAt = Infinity;
+    }
+  }
+
+  /** The next borrower's statements wait behind this rollback. */
+  #takeBack() {
+    const guard = this.#guard;
+    guard.lentTo = null;
+    if (guard.queue.idle && !guard.hasOwnedTransaction) return;
+    const rollback = new GuardedCall(guard, queryFor(guard, ['ROLLBACK', ignore]),
+      { blocks: [], unfenced: true, at: Block.clock });
+    this.#enqueue(async () => guard.hasOwnedTransaction && rollback.run())
+      .then(track(guard.begunIn));
+  }
+}
+
+/** @param {any} Client */
+function requireSupport(Client) {
+  const { getTransactionStatus, getStartupConf } = Client?.prototype ?? {};
+  if (getTransactionStatus && getStartupConf && Client.Query) return;  // pg-native lacks the second
+  throw new SetupError('followOwner needs pg 8.21 or later, without pg-native; upgrade pg, or use'
+    + ' owner.assertOn');
+}
+
+/** @param {any} client @param {Settings} settings */
+function hookClient(client, settings) {
+  requireSupport(client.constructor);
+  const hooked = clients.get(client);
+  if (client.release && !hooked?.settings.pool) throw new SetupError(OF_PLAIN_POOL);
+  if (!hooked) new HookedClient(client, settings);
+  else if (!hooked.settings.pool) hooked.settings = settings;
+  return client;
+}
+
+/** @param {any} pool @param {Settings} given */
+function hookPool(pool, { requireOwner }) {
+  requireSupport(pool.Client);
+  const settings = Object.assign(pools.get(pool) ?? { pool }, { requireOwner });
+  if (pools.has(pool)) return pool;
+  pools.set(pool, settings);
+
+  /** @param {(error: unknown, client?: any, release?: Function) => void} borrower */
+  function checkOut(borrower) {
+    const probe = clientForProbe(), { blocks } = currentBlocks(), askedAt = Block.clock;
+    if (probe) return borrower(undefined, probe, probe.release);
+    const done = track(blocks);
+    // A full pool calls back in the context of whoever has released a client.
+    const lend = bound((/** @type {unknown} */ error, /** @type {any} */ client) => {
+      done();
+      if (error) {
+        for (const { transactions } of blocks) transactions.steps?.attempt();
+        return borrower(error, undefined, ignore);
+      }
+      const hooked = clients.get(client) ?? new HookedClient(client, settings);
+      hooked.settings = settings;
+      hooked.lend(blocks, askedAt, () => borrower(undefined, client, client.release));
+    });
+    outside(() => connect(lend));
+  }
+
+  const connect = replace(pool, 'connect', (/** @type {any} */ callback) => callback
+    ? checkOut(callback) : new pool.Promise((/** @type {Function[]} */ ...[resolve, reject]) =>
+      checkOut((error, client) => error ? reject(error) : resolve(client))));
+  return pool;
+}
+
+/** A copy, whose pools and clients are hooked. @param {any} pg @param {Settings} settings */
+function hookModule(pg, settings) {
+  requireSupport(pg.Client);
+  class Client extends pg.Client {
+    constructor(/** @type {unknown[]} */ ...words) { hookClient(super(...words), settings); }
+  }
+  class Pool extends pg.Pool {
+    constructor(/** @type {unknown[]} */ ...words) { hookPool(super(...words), settings); }
+  }
+  const copy = { ...pg, Client, Pool, native: null };  // TypeORM would prefer pg-native
+  return Object.assign(copy, pg.default && { default: copy });
+}
+
+module.exports = { hookClient, hookModule, hookPool };

@@ -1,0 +1,145 @@
+'use strict';
+// One call of a client's `query` in any of pg's forms, whose sending and answer the hook can delay.
+const { bound } = require('../current');
+
+const HANDLERS = ['handleRowDescription', 'handleDataRow', 'handlePortalSuspended', 'handleError',
+  'handleEmptyQuery', 'handleCommandComplete', 'handleReadyForQuery', 'handleCopyInResponse',
+  'handleCopyData', 'emit', 'push', 'close'];
+/**
+ * For each submittable, its latest call's context, and what that call does instead of some methods.
+ * @type {WeakMap<object, {run: (work: () => any) => any, instead: Record<string, Function>}>}
+ */
+const calls = new WeakMap();
+
+/** Its listeners and callbacks would otherwise run in the socket's context. @param {any} query */
+function bindSubmittable(query) {
+  for (const name of calls.has(query) ? [] : HANDLERS) {
+    const method = query[name];
+    if (typeof method !== 'function') continue;
+    query[name] = (/** @type {any[]} */ ...words) => calls.get(query)?.run(() => {
+      const own = (/** @type {any[]} */ ...given) => method.apply(query, given);
+      const instead = calls.get(query)?.instead[name];
+      if (name === 'close') words = words.map(bound);
+      return instead ? instead(own, ...words) : own(...words);
+    });
+  }
+  calls.set(query, { run: bound((/** @type {() => any} */ work) => work()), instead: {} });
+}
+
+/** The same arguments, whose callbacks run in the caller's context. @param {any[]} words */
+function inCallersContext([config, ...rest]) {
+  if (typeof config?.submit === 'function') bindSubmittable(config);
+  else if (config?.callback && typeof rest[0] !== 'function') rest[1] ||= config.callback;
+  return [config, ...rest.map(bound)];
+}
+
+/** A text or a config, with a callback or a promise. */
+class PlainQuery {
+  /** It would report its success before the hook's COMMIT. */
+  streams = false;
+  /** It needs neither sending nor an answer any more. */
+  isOver = false;
+  /** What `query` returns. @type {unknown} */
+  returned;
+
+  /** @param {import('./guard').Guard} guard @param {any[]} words */
+  constructor(guard, [config, values, callback]) {
+    this.guard = guard;
+    // pg reads a config at the call, so the application may change it afterwards.
+    this.config = typeof config === 'string' || config.submit ? config : { ...config,
+      text: config.text, values: config.values, name: config.name, callback: undefined };
+    this.text = typeof config === 'string' ? config : config.text;
+    this.values = typeof values === 'function' ? undefined : values;
+    this.callback = callback || (typeof values === 'function' ? values : config.callback);
+    if (config.submit) {
+      this.returned = config;
+      config.callback ||= this.callback;
+    } else if (!this.callback) {
+      this.returned = new Promise((resolve, reject) => {
+        this.callback = (/** @type {unknown} */ error, /** @type {unknown} */ result) =>
+          error ? reject(error) : resolve(result);
+      }).catch((error) => {
+        if (error instanceof Error) Error.captureStackTrace(error);  // as pg does
+        throw error;
+      });
+    } else if (typeof this.callback !== 'function') {
+      throw new TypeError('callback is not a function');
+    }
+  }
+
+  /** @type {(explain: (error: any) => any) => Promise<any>} */
+  send = () => new Promise((resolve, reject) => {
+    /** @type {(error: unknown, result: unknown) => void} */
+    const done = (error, result) => error ? reject(error) : resolve(result);
+    this.guard.query(this.config, ...this.values ? [this.values] : [], done);
+  });
+
+  /** An error of the callback is uncaught, as in pg. @type {(error: any, result?: any) => void} */
+  answer(error, result) {
+    if (!this.isOver) process.nextTick(() => this.deliver(error, result));
+    this.isOver = true;
+  }
+
+  /** @type {(error: any, result?: any) => void} */
+  deliver(error, result) { this.callback(...error ? [error] : [null, result]); }
+
+  /** @param {Record<string, (own: Function, ...words: any[]) => unknown>} instead */
+  intercept(instead) { Object.assign(calls.get(this.config) ?? {}, { instead }); }
+}
+
+/** An instance of pg.Query. */
+class EventedQuery extends PlainQuery {
+  send = () => new Promise((resolve, reject) => {
+    this.intercept({ handleReadyForQuery: resolve, handleError: (_, error) => reject(error) });
+    this.guard.query(this.config);
+  });
+
+  /** @param {any} error */
+  deliver(error) {
+    const { connection } = this.guard.client;
+    this.intercept({});
+    if (error) this.config.handleError(error, connection);
+    else this.config.handleReadyForQuery(connection);
+  }
+}
+
+/** A cursor, a stream or any other submittable. Once it is sent, it answers by itself. */
+class StreamedQuery extends PlainQuery {
+  streams = true;
+
+  /** @param {import('./guard').Guard} guard @param {any[]} words */
+  constructor(guard, words) {
+    super(guard, words);
+    this.text ??= this.config.cursor?.text;
+    // A cursor forgets a close that precedes its sending, and would then stay open for ever.
+    this.intercept({ close: (own, ...rest) => {
+      this.answer(new Error('the cursor was closed before it was opened'));
+      return own(...rest);
+    } });
+  }
+
+  send = async (/** @type {(error: any) => any} */ explain) => {
+    if (this.config.destroyed && this.config.cursor) return;
+    let failure;
+    this.isOver = true;
+    this.intercept({ handleError: (own, error, via) => own(explain(failure = error), via) });
+    this.guard.query(this.config);
+    await this.guard.settle();
+    await new Promise(process.nextTick);  // pg reports a broken connection only then
+    if (failure) throw failure;
+  };
+
+  /** @param {any} error */
+  deliver(error) {
+    if (error) this.config.handleError(error, this.guard.client.connection);
+  }
+}
+
+/** @type {(guard: import('./guard').Guard, words: any[]) => PlainQuery} */
+function queryFor(guard, words) {
+  if (typeof words[0].submit !== 'function') return new PlainQuery(guard, words);
+  const isPlain = words[0] instanceof guard.client.constructor.Query;
+  return new (isPlain ? EventedQuery : StreamedQuery)(guard, words);
+}
+
+module.exports = { PlainQuery, inCallersContext, queryFor };
