@@ -64,6 +64,10 @@ nav:
           - PostgreSQL: examples/postgresql/README.md
           - SQLite: examples/sqlite/README.md
           - C++: examples/cpp/README.md
+  - Frameworks:
+      - docs/guide/django.md
+      - docs/guide/fastapi.md
+      - docs/guide/current-owner.md
   - Clients:
       - docs/guide/python.md
       - docs/guide/node.md

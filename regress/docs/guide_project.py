@@ -1,0 +1,90 @@
+"""An existing application of projects/, to which a framework's guide adds its files."""
+import contextlib
+import itertools
+import os
+import re
+import shutil
+import signal
+import sys
+from pathlib import Path
+
+import transcript
+from program import LONGEST, Program, wait_until
+from sql_edition import APP
+
+PROJECTS = Path(__file__).with_name("projects")
+# For the handles' work. A replica is named by its process group.
+CHORES = """CREATE TABLE sweep(replica int, tick bigint);
+            CREATE TABLE relay(replica int)"""
+NUMBERS = itertools.count(1)
+
+
+def blocks(guide, language):
+    text = (transcript.TOP / f"docs/guide/{guide}.md").read_text(encoding="utf-8")
+    return [body for found, body in transcript.BLOCK.findall(text) if found == language]
+
+
+class Project(contextlib.ExitStack):
+    def __init__(self, guide, folder, server, database):
+        super().__init__()
+        self.guide, self.server, self.database = guide, server, database
+        self.folder = shutil.copytree(PROJECTS / guide, folder / guide)
+        self.db = self.enter_context(server.connect(dbname=database))
+        self.quotes = set()
+
+    def follow_guide(self, last=None):
+        """Saves each block in the file that its first line names, up to that of the file `last`."""
+        for block in blocks(self.guide, "python"):
+            name, continued, code = re.fullmatch(r"# (\S+\.py)(, continued)?\n(.*)", block,
+                                                 re.S).groups()
+            with (self.folder / name).open("a" if continued else "w") as file:
+                file.write(code)
+            if name == last:
+                return
+
+    def edit(self, pattern, replacement):
+        """Changes the only place in the project that matches."""
+        path, = (path for path in self.folder.rglob("*.py")
+                 for _ in re.finditer(pattern, path.read_text()))
+        path.write_text(re.sub(pattern, replacement, path.read_text()))
+
+    def remove_hook(self):
+        self.edit(r"fencedb\.follow_owner\(\w+\)", "")
+
+    def take_lease_from_environment(self):
+        self.edit(r"(.*Session\(lambda.*)\)", r"import os\n\1, lease=os.environ['LEASE'])")
+
+    def start(self, module, *words, user=APP, **variables):
+        """The program has its own process group, which ends with the project."""
+        program = Program(
+            ["env", "-C", self.folder, sys.executable, "-um", module, *words],
+            self.folder / f"{module}{next(NUMBERS)}.log", own_session=True, environment={
+                **self.server.variables(), **transcript.packages(), "PGUSER": user,
+                "PGDATABASE": self.database, "DATABASE_URL": f"postgresql:///{self.database}",
+                "DJANGO_SETTINGS_MODULE": "mysite.settings",
+                "HOME": str(self.folder), "XDG_RUNTIME_DIR": str(self.folder), **variables})
+        self.callback(program.end)
+        self.callback(signal_group, program, signal.SIGKILL)
+        return program
+
+    def run(self, *command, status=0, **options):
+        program = self.start(*command, **options)
+        assert program.process.wait(2 * LONGEST) == status
+        return program.said()
+
+    def rows(self, query, *values):
+        return self.db.execute(query, values or None).fetchall()
+
+    def wait_for_quote(self):
+        """Returns the ID of a further process that has called `quote`."""
+        pipe = wait_until(lambda: set(self.folder.glob("quote.*")) - self.quotes).pop()
+        self.quotes.add(pipe)
+        return int(pipe.suffix[1:])
+
+    def answer_quote(self, pid, cents):
+        (self.folder / f"quote.{pid}").write_text(str(cents))
+
+
+def signal_group(program, number):
+    if program.process.returncode is None:  # afterwards, its ID can be another process's
+        os.killpg(program.process.pid, number)

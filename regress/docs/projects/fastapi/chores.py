@@ -1,0 +1,11 @@
+import os
+
+from sqlalchemy import text
+
+
+async def expire_carts(db, tick):
+    await db.execute(text(f"INSERT INTO sweep VALUES ({os.getpgrp()}, {tick})"))
+
+
+async def send_outbox(db):
+    await db.execute(text(f"INSERT INTO relay VALUES ({os.getpgrp()})"))

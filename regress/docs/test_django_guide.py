@@ -1,0 +1,187 @@
+"""docs/guide/django.md as printed, on the SQL edition. test_replicas.py runs its handles."""
+import difflib
+import os
+import signal
+import socket
+
+import pytest
+import transcript
+from docs.guide_project import Project, blocks
+from program import wait_until
+from sql_edition import APP, INSTALLER, SqlServer
+
+pytestmark = pytest.mark.newest
+
+GRANTS = f"""SELECT fence.fence_grant_writer('{APP}');
+             GRANT ALL ON ALL TABLES IN SCHEMA public TO {APP}"""
+# What `makemigrations --empty` writes, in the guide's layout.
+EMPTY_MIGRATION = """from django.db import migrations
+class Migration(migrations.Migration):
+    dependencies = [("shop", "0001_initial")]
+    operations = [
+    ]
+"""
+
+
+@pytest.fixture(name="provider", scope="module")
+def server_for_test_databases():
+    with SqlServer() as server:
+        server.sql(f"ALTER ROLE {INSTALLER} CREATEDB")
+        yield server
+
+
+@pytest.fixture(name="project")
+def project_without_fence(provider, tmp_path):
+    with provider.database(install=False) as name:
+        with Project("django", tmp_path, provider, name) as project:
+            yield project
+
+
+def migrate(project, *target):
+    project.run("django", "migrate", *target, user=INSTALLER)
+    project.db.execute(GRANTS)
+
+
+def shell(project, code, **options):
+    return project.run("django", "shell", "-c", code, **options)
+
+
+def start_worker(project, queue, children=1, **variables):
+    for folder in "sent", "delivered":
+        (project.folder / folder).mkdir(exist_ok=True)
+    return project.start("celery", "-A", "mysite", "worker", "--pool=prefork", "--loglevel=info",
+                         f"--concurrency={children}", f"--queues={queue}", "--without-mingle",
+                         "--without-gossip", "--without-heartbeat", **variables)
+
+
+def deliver(project):
+    """With one folder for the broker, a worker could read a message before it is complete."""
+    for message in (project.folder / "sent").iterdir():
+        message.rename(project.folder / "delivered" / message.name)
+
+
+def settle(project, queue, order):
+    from celery import Celery  # Debian's Python also collects this file
+    folders = dict.fromkeys(["data_folder_in", "data_folder_out"], str(project.folder / "sent"))
+    with Celery(broker="filesystem://", broker_transport_options={
+            **folders, "control_folder": str(project.folder / "control")}) as app:
+        app.send_task("shop.tasks.settle", [order], queue=queue)
+    deliver(project)
+
+
+def test_ten_added_lines_make_a_fenced_nightly_job(project):
+    def lines():
+        return [f"{path}: {line}" for path in sorted(project.folder.rglob("*.py"))
+                for line in path.read_text().splitlines() if line]
+
+    (project.folder / "shop/migrations/0002_fence.py").write_text(EMPTY_MIGRATION)
+    before = lines()
+    project.follow_guide(last="mysite/settings.py")
+    changes = [line[0] for line in difflib.ndiff(before, lines()) if line[0] != " "]
+    assert set(changes) == {"+"} and len(changes) <= 10
+
+    migrate(project)
+    shell(project, f"""if True:
+        import fencedb, psycopg, unittest.mock
+        from mysite import app
+        from shop import tasks
+
+        def depose():
+            with psycopg.connect(user="{INSTALLER}") as db:
+                db.execute("SELECT fence.fence_depose('cron', 'report')")
+            return -1
+
+        entry, = app.conf.beat_schedule.values()
+        assert (min(entry["schedule"].hour), entry["schedule"].minute) == (3, {{0}})
+        job = app.tasks[entry["task"]]
+        with unittest.mock.patch.object(tasks.Order.objects, "count", depose):
+            unittest.TestCase().assertRaises(fencedb.Refused, job)
+        job()
+        job()""")
+    assert project.rows("SELECT orders FROM shop_report") == [(0,)]
+
+
+@pytest.mark.expects_in_log("not_asserted")
+def test_a_thread_escapes_the_hook_and_is_reported_and_then_refused(project):
+    def write_in_thread(function, **options):
+        return shell(project, f"""if True:
+            from concurrent.futures import ThreadPoolExecutor
+            from fencedb import carry
+            from shop.tasks import Report, session
+            create = Report.objects.create
+            with session.acquire("cron", "report"):
+                ThreadPoolExecutor().submit({function}, orders=1).result()""", **options)
+
+    project.follow_guide()
+    migrate(project, "shop", "0003")
+    write_in_thread("create")
+    assert project.rows("SELECT 1 FROM fence.fence_protected_settings WHERE warned_at IS NOT NULL")
+
+    migrate(project)
+    assert "not_asserted" in write_in_thread("create", status=1)
+    write_in_thread("carry(create)")
+    assert project.rows("SELECT count(*) FROM shop_report") == [(2,)]
+
+
+def test_the_unit_test_passes_and_its_database_is_dropped(project):
+    project.follow_guide()
+
+    assert "Ran 2 tests" in project.run("django", "test", user=INSTALLER)
+    assert not project.rows("SELECT 1 FROM pg_database WHERE datname = %s",
+                            f"test_{project.database}")
+
+
+@pytest.mark.expects_in_log("fence terminated process")
+@pytest.mark.parametrize("atomic", [False, True], ids=["autocommit", "atomic"])
+def test_a_frozen_worker_stores_nothing_more_and_names_the_new_owner(project, atomic):
+    project.follow_guide()
+    migrate(project)
+    project.take_lease_from_environment()
+    if atomic:
+        project.edit("from .prices", "from django.db import transaction\nfrom .prices")
+        project.edit("def settle", "@transaction.atomic\ndef settle")
+    project.db.execute("INSERT INTO shop_order VALUES (1, false)")
+
+    first = start_worker(project, "first", LEASE="4s")
+    second = start_worker(project, "second", LEASE="1h")
+    settle(project, "first", 1)
+    os.kill(frozen := project.wait_for_quote(), signal.SIGSTOP)
+    wait_until(lambda: not project.rows("TABLE fence.fence_leases"))
+    settle(project, "second", 1)
+    project.answer_quote(successor := project.wait_for_quote(), 150)
+    second.wait_until_it_says("succeeded")
+    os.kill(frozen, signal.SIGCONT)
+    project.answer_quote(frozen, 100)
+    wait_until(lambda: "succeeded" in first.said() or "Refused: " in first.said())
+
+    assert project.rows("SELECT cents FROM shop_invoice") == [(150,)]
+    *_, error = (line for line in first.said().splitlines() if "Refused: " in line)
+    assert transcript.shows(blocks("django", "text")[0].strip(), error)
+    assert f"went to {socket.gethostname()}:{successor} " in error
+
+
+def test_the_children_of_a_connected_session_own_their_keys_and_retry_a_busy_one(project):
+    project.follow_guide()
+    migrate(project)
+    project.edit("default_retry_delay=10", "default_retry_delay=0.1")
+    with (project.folder / "shop/tasks.py").open("a") as file:
+        file.write("held = session.acquire('parents', 1)\n")
+    project.db.execute("""INSERT INTO shop_order VALUES (1, false), (2, false);
+                          SELECT fence.fence_protect('shop_invoice', 'orders', '["order_id"]')""")
+
+    worker = start_worker(project, "all", children=3)
+    settle(project, "all", 1)
+    settle(project, "all", 2)
+    children = project.wait_for_quote(), project.wait_for_quote()
+    settle(project, "all", 1)
+    worker.wait_until_it_says("Retry in 0.1s: Contended")
+    assert set(project.rows("SELECT namespace, split_part(label, ':', 2)::int"
+                            " FROM fence.fence_candidates")) >= {
+        ("parents", worker.process.pid), *(("orders", child) for child in children)}
+    for child in children:
+        project.answer_quote(child, 100)
+
+    wait_until(lambda: worker.said().count("succeeded") == 2)
+    deliver(project)
+    wait_until(lambda: worker.said().count("succeeded") == 3)
+    assert project.rows("SELECT settled FROM shop_order") == [(True,), (True,)]

@@ -1,0 +1,84 @@
+"""docs/guide/fastapi.md as printed, on the SQL edition. test_replicas.py runs its handles."""
+import re
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from http.client import HTTPConnection
+
+import pytest
+from docs.guide_project import CHORES, Project, blocks
+from program import LONGEST, wait_until
+from sql_edition import INSTALLER
+from templates import new_database
+
+pytestmark = pytest.mark.newest
+
+WARNING = "ended in another context"
+
+
+@pytest.fixture(name="project")
+def project_after_the_first_step(sql_server, tmp_path):
+    with new_database(sql_server) as name:
+        with Project("fastapi", tmp_path, sql_server, name) as project:
+            project.db.execute(f"SET ROLE {INSTALLER}; {CHORES};"
+                               " CREATE TABLE invoice(order_id int PRIMARY KEY, cents int)")
+            project.follow_guide()
+            yield project
+
+
+def serve(project, app):
+    """Returns the server, and a function that returns the status of a request."""
+    server = project.start("uvicorn", app, "--host=127.0.0.1", "--port=0")
+    port = wait_until(lambda: re.search(r"running on http://127.0.0.1:(\d+) ", server.said()))[1]
+
+    def post(path):
+        with closing(HTTPConnection("127.0.0.1", int(port), timeout=LONGEST)) as connection:
+            connection.request("POST", path)
+            return connection.getresponse().status
+    return server, post
+
+
+def test_a_busy_order_gets_409_and_a_deposed_request_stores_nothing(project):
+    _, post = serve(project, "main:app")
+    with ThreadPoolExecutor() as threads:
+        first = threads.submit(post, "/orders/1/settle")
+        pid = project.wait_for_quote()
+        assert post("/orders/1/settle") == 409
+        project.db.execute("SELECT fence.fence_depose('orders', 1)")
+        project.answer_quote(pid, 100)
+
+        assert (first.result(), project.rows("TABLE invoice")) == (503, [])
+
+
+@pytest.mark.expects_in_log("not_asserted")
+def test_what_escapes_the_hook_is_reported_and_then_refused(project):
+    def has_reported():
+        return project.rows("SELECT warned_at FROM fence.fence_protected_settings") != [(None,)]
+
+    warn, refuse = blocks("fastapi", "pgsql")
+    server, post = serve(project, "contexts:app")
+    project.db.execute(warn)
+    assert post("/async-dependency/1") == post("/late-commit/2") == 200
+    wait_until(lambda: not project.rows("SELECT FROM fence.fence_leases WHERE namespace = %s",
+                                        "orders"))
+    assert not has_reported() and WARNING not in server.said()
+
+    assert post("/sync-dependency/3") == 200
+    server.wait_until_it_says(WARNING)
+    assert has_reported()
+
+    project.db.execute(refuse)
+    assert post("/background/4") == 200
+    server.wait_until_it_says("not_asserted")
+    assert post("/sync-dependency/5") == 500
+    assert project.rows("SELECT order_id FROM invoice ORDER BY 1") == [(1,), (2,), (3,)]
+
+
+@pytest.mark.parametrize("hooked", [True, False])
+def test_the_unit_test_passes_only_with_the_hook(project, hooked):
+    if not hooked:
+        project.remove_hook()
+
+    said = project.run("pytest", status=0 if hooked else 1, PYTEST_DISABLE_PLUGIN_AUTOLOAD="1")
+
+    assert ("2 passed" if hooked else "1 failed, 1 passed") in said
+    assert len(project.rows("TABLE invoice")) == (1 if hooked else 2)

@@ -1,0 +1,93 @@
+"""The handles of the Django guide under gunicorn, and those of the FastAPI guide under uvicorn.
+
+Their tables are protected, so each row also shows that the hook has asserted the handle's key."""
+import signal
+
+import pytest
+from docs.guide_project import CHORES, Project, signal_group
+from pgserver import USER
+from program import LONGEST, wait_until
+from templates import new_database
+
+pytestmark = pytest.mark.newest
+
+SERVERS = {"django": ["gunicorn", "django.core.wsgi:get_wsgi_application()", "--preload",
+                      "--bind=127.0.0.1:0"],
+           "fastapi": ["uvicorn", "main:app", "--host=127.0.0.1", "--port=0"]}
+
+
+@pytest.fixture(name="project", params=SERVERS)
+def project_with_a_tick_each_second(request, server, tmp_path):
+    with new_database(server) as name, Project(request.param, tmp_path, server, name) as project:
+        project.db.execute(CHORES)
+        for table in "sweep", "relay":
+            project.db.execute(f"SELECT fence.fence_protect('{table}', 'shop', key => '{table}')")
+        project.follow_guide()
+        project.take_lease_from_environment()
+        project.edit('"5m"', '"1s"')
+        project.edit("timeout=1", "timeout=0.1")
+        yield project
+
+
+def start_replica(project, lease="1h"):
+    return project.start(*SERVERS[project.guide], user=USER, LEASE=lease)
+
+
+def wait_for_work(project, replica):
+    for table in "relay", "sweep":
+        wait_until(lambda: project.rows(f"SELECT FROM {table} WHERE replica = %s",
+                                        replica.process.pid))
+
+
+def wait_for_two_candidates(project):
+    wait_until(lambda: len(project.rows(
+        "SELECT FROM fence.fence_candidates WHERE key = 'relay'")) == 2)
+
+
+def ticks(project):
+    return [tick for tick, in project.rows("SELECT tick FROM sweep ORDER BY 1")]
+
+
+def present_tick(project):
+    return project.rows("SELECT floor(extract(epoch FROM now()))::bigint")[0][0]
+
+
+def wait_for_tick(project, tick):
+    wait_until(lambda: ticks(project)[-1] >= tick)
+
+
+def terminate(replica):
+    replica.process.terminate()
+    assert replica.process.wait(LONGEST) in (0, -signal.SIGTERM)  # uvicorn raises it again
+
+
+def test_the_other_replica_takes_over_and_no_tick_runs_twice(project):
+    wait_for_work(project, first := start_replica(project))
+    second = start_replica(project, lease="3s")
+    wait_for_two_candidates(project)
+    wait_for_tick(project, present_tick(project) + 2)
+    assert project.rows("SELECT DISTINCT replica FROM relay") == [(first.process.pid,)]
+
+    terminate(first)
+    wait_for_work(project, second)  # long before the first one's lease could have expired
+    assert "Traceback" not in first.said()
+
+    third = start_replica(project)
+    wait_for_two_candidates(project)
+    signal_group(second, signal.SIGKILL)
+    wait_for_work(project, third)
+    wait_for_tick(project, present_tick(project))
+
+    assert project.rows("SELECT tick FROM sweep GROUP BY tick HAVING count(*) > 1") == []
+
+
+def test_missed_ticks_are_not_made_up(project):
+    wait_for_work(project, first := start_replica(project))
+    terminate(first)
+    missed = present_tick(project) + 1
+    wait_until(lambda: present_tick(project) > missed)
+
+    wait_for_work(project, start_replica(project))
+    wait_for_tick(project, missed + 1)
+
+    assert missed not in ticks(project)
