@@ -22,6 +22,7 @@ pytestmark = pytest.mark.examples
 
 RECIPES = variant.TOP / "examples/recipes"
 DJANGO = RECIPES / "django_runs"
+CHECKPOINTS = "checkpoints", "checkpoint_blobs", "checkpoint_writes"
 SPEND_50 = "INSERT INTO purchase(customer, cents) VALUES (7, 50)"
 LOGGED = re.compile(r"FenceWarning|--trace-warnings|(lost|waiting for) key ")
 # With FENCE=off, a case proves that the one with Fence can fail.
@@ -88,10 +89,14 @@ def end_the_lease(db, waiters=1):
     db.execute("SELECT fence.fence_depose(namespace, key) FROM fence.fence_leases")
 
 
-@pytest.mark.parametrize("fence", [off(), "on"])
-def test_langgraph(db, run, fence):
+@pytest.mark.parametrize("fence, language", [
+    off("js"), ("on", "js"), pytest.param("on", "py", marks=pytest.mark.newest)])
+def test_langgraph(db, run, fence, language):
+    def stored():
+        return [set(db.execute(f"SELECT t::text FROM {table} t")) for table in CHECKPOINTS]
+
     def ask(message):
-        agent = run("langgraph/agent.js", "trip", message, takes_orders=True)
+        agent = run(f"langgraph/agent.{language}", "trip", message, takes_orders=True)
         agent.wait_until_it_says("Type the answer:")
         return agent
 
@@ -99,16 +104,19 @@ def test_langgraph(db, run, fence):
         agent.order(text)
         return finish(agent, status)
 
-    finish(run("langgraph/setup.js"))
+    setup = run("langgraph/setup.js") if language == "js" else run("langgraph/agent.py", "--setup")
+    assert setup.process.wait(4 * LONGEST) == 0  # Python compiles LangGraph at its first import
     first = ask("Book it")
     wait_until(lambda: db.execute(  # LangGraph stores the question while the model runs
         "SELECT 1 FROM checkpoints WHERE metadata ->> 'step' = '0'").fetchone())
     first.freeze()
     assert answer(ask("No, cancel"), "Cancelled") == "Book it | No, cancel | Cancelled"
+    before = stored()
     first.thaw()
 
     if fence == "on":
         assert answer(first, "Booked", status=1).startswith("Refused: ")
+        assert stored() == before
         kept = "Book it | No, cancel | Cancelled"
         with pytest.raises(psycopg.Error, match="not_asserted"):
             db.execute("DELETE FROM checkpoints")
