@@ -6,7 +6,7 @@ import subprocess
 import sys
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Callable, Iterator, Sequence
+from typing import Callable, Iterable, Iterator, Sequence
 from urllib.parse import urlencode
 
 from parts.sql_edition import APP, SqlStage
@@ -23,6 +23,11 @@ CALLS = {"bare_statement": "bare driver: one statement", "acquire": "acquire", "
          "bare_transaction": "bare driver: BEGIN, one statement, COMMIT",
          "transaction": "the owner's transaction with one statement",
          "asserted": "the application's, with an assertion", "release": "release"}
+HOOKED_CALLS = {f"{call}_{owners}": f"{text}, {where}"
+                for call, text in (("statement", "an autocommit statement"),
+                                   ("transaction", "BEGIN, one statement, COMMIT"))
+                for owners, where in enumerate(("no owner", "one owner", "two owners"))}
+FRAMEWORKS = "django", "sqlalchemy", "asyncpg", "psycopg_pool"
 NAMESPACE = "trips"
 TABLE = "CREATE TABLE trip(n int); GRANT INSERT ON trip TO PUBLIC"
 # The first rounds connect, and psycopg prepares a statement when it runs for the sixth time.
@@ -37,6 +42,12 @@ def programs(build: Path) -> dict[str, Command]:
             "node": ["env", f"NODE_PATH={build}/node-pg/node_modules:{build}/node-package", "node",
                      TOP / "bench/trips/calls.js"],
             "go": [TOP / "scripts/go", "run", "./bench/trips/go"], "cpp": [build / "bench/trips"]}
+
+
+def hooked_programs(build: Path) -> dict[str, Command]:
+    """Debian's Django and SQLAlchemy are too old for follow_owner."""
+    return {name: ["env", f"PYTHONPATH={build}/python-package", build / "python/bin/python3",
+                   TOP / "bench/trips/hooked_calls.py", name] for name in FRAMEWORKS}
 
 
 @contextmanager
@@ -54,7 +65,7 @@ def started(*command: object) -> Iterator[Callable[[str], str]]:
         yield ask
 
 
-def count(command: Command, dsn: str) -> dict[str, int]:
+def count(command: Command, dsn: str, calls: Iterable[str] = CALLS) -> dict[str, int]:
     """The round trips of each call that the program has, on connections that are warm."""
     address = conninfo_to_dict(dsn)
     socket = os.path.join(str(address["host"]), f".s.PGSQL.{address['port']}")
@@ -63,7 +74,7 @@ def count(command: Command, dsn: str) -> dict[str, int]:
                           safe="/")
         with started(*command, f"postgresql:///{address['dbname']}?{query}") as program:
             found = {}
-            for call in list(CALLS) * ROUNDS:
+            for call in list(calls) * ROUNDS:
                 before = int(relay("trips"))
                 if program(call) == "ok":
                     found[call] = int(relay("trips")) - before
@@ -76,14 +87,20 @@ def run(server: Server, scale: Scale, report: Report) -> None:
         del commands["node"]
     if subprocess.run([TOP / "scripts/go", "version"], capture_output=True).returncode != 0:
         del commands["go"]
+    tables = [("Round trips", commands, CALLS)]
+    if (server.build / "python/bin/python3").exists():
+        tables.append(("Round trips with the hook", hooked_programs(server.build), HOOKED_CALLS))
+    else:
+        report.say("The round trips with the hook need `scripts/deps newest-python`.")
     for edition, title, kind in (("extension", "the extension", Stage),
                                  ("sql", "the SQL edition", SqlStage)):
         with kind(server) as stage:
             stage.sql(TABLE)
             if edition == "sql":
                 stage.sql("SELECT fence.fence_grant_writer(%s, %s)", APP, NAMESPACE)
-            found = {name: count(command, stage.dsn) for name, command in commands.items()}
-        report.table(f"Round trips on {title}", ("call", *found), [
-            [text, *(report.note(f"trips.{edition}.{name}.{call}", trips[call])
-                     if call in trips else "-" for name, trips in found.items())]
-            for call, text in CALLS.items()])
+            for heading, columns, calls in tables:
+                found = {name: count(one, stage.dsn, calls) for name, one in columns.items()}
+                report.table(f"{heading} on {title}", ("call", *found), [
+                    [text, *(report.note(f"trips.{edition}.{name}.{call}", trips[call])
+                             if call in trips else "-" for name, trips in found.items())]
+                    for call, text in calls.items()])

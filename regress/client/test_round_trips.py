@@ -15,7 +15,7 @@ from client.scenes.scene_stage import stage_on
 from commands import succeed
 from node_modules import node_path
 from pgserver import Server
-from places import NOT_ON_SQLITE
+from places import NOT_ON_SQLITE, ON_POSTGRESQL
 from pooler import Pooler
 from program import wait_until
 from router import Router
@@ -42,6 +42,20 @@ def test_the_round_trips_of_transactions(place, database, engine, client):
     assert [found[call] for call in ("bare_transaction", "transaction", "asserted")] == [
         3, 3, 3 + assertion]
     assert database.rows("SELECT count(*) FROM trip") == [(4 * trips.ROUNDS,)]
+
+
+@pytest.mark.newest
+@ON_POSTGRESQL
+@pytest.mark.parametrize("framework", trips.FRAMEWORKS)
+def test_the_round_trips_with_the_hook_are_those_of_the_manual(place, database, framework):
+    database.rows(trips.TABLE)
+    page = (variant.TOP / "docs/performance.md").read_text(encoding="utf-8")
+
+    found = trips.count(trips.hooked_programs(variant.built(""))[framework], place[1],
+                        trips.HOOKED_CALLS)
+
+    rows = [f"| {text} | {found[call]} |" for call, text in trips.HOOKED_CALLS.items()]
+    assert [row for row in rows if row not in page] == []
 
 
 @pytest.fixture(name="servers", scope="module")
