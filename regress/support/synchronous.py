@@ -99,6 +99,10 @@ class Pair(contextlib.ExitStack):
         """Waits until a commit, or that of this process, waits for the standby, and then until it
         no longer does."""
         pid = wait_until(lambda: [one for one in self.waiters() if of in (None, one)])[0]
+        # A client may repeat its call, so that the same process waits again at once.
+        waits = ("SELECT max(coalesce(query_start, backend_start)) FROM pg_stat_activity"
+                 f" WHERE pid = {pid} AND wait_event = 'SyncRep'")
+        since = self.ask(waits)
         if how == "shutdown":
             self.primary.process.send_signal(signal.SIGINT)
             wait_until(lambda: not is_running(pid))
@@ -107,7 +111,7 @@ class Pair(contextlib.ExitStack):
             self.primary.conf(synchronous_standby_names=None)
         elif how != "timeout":
             self.ask(f"SELECT pg_{how}_backend({pid})")
-        wait_until(lambda: pid not in self.waiters())
+        wait_until(lambda: (again := self.ask(waits)) is None or since and again != since)
 
 
 @contextlib.contextmanager

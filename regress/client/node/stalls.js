@@ -4,7 +4,7 @@ const assert = require('node:assert/strict');
 const { test } = require('node:test');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { Owner, Refused, Session, lead } = require('fencedb');
-const { column, connect, file, newKey, open, own, session } = require('./place');
+const { column, connect, file, newKey, open, own, session, until } = require('./place');
 
 test('maxStall is at least the lease, wherever that is accepted', async (t) => {
   const tooShort = /RangeError: maxStall must be at least the lease of 30000 ms, not 29000 ms/;
@@ -46,5 +46,6 @@ test('owners that assert or append outlast one that only makes other calls', asy
 
   assert.ok(stalling.loss instanceof Refused && stalling.loss.code === null);
   assert.match(stalling.loss.message, /stalled/);
+  await until(() => logged.length >= 2);  // the logger is called after the loss
   assert.deepEqual(logged, [['stalled', stalling.key], ['lost', stalling.key]]);
 });
