@@ -11,8 +11,10 @@ import transcript
 from client.python.either import fencedb
 from commands import succeed
 
+IN_A_PROJECT = "django.md", "fastapi.md"  # their blocks import the rest of it
 PAGES = [transcript.TOP / "README.md", transcript.TOP / "docs/tutorial.md",
-         *sorted(transcript.TOP.glob("docs/guide/*.md"))]
+         *sorted(one for one in transcript.TOP.glob("docs/guide/*.md")
+                 if one.name not in IN_A_PROJECT)]
 # The manual leaves annotations out, and APScheduler has none.
 SETTINGS = f"""
 [mypy]
