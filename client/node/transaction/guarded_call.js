@@ -205,8 +205,10 @@ class GuardedCall {
     const loss = guard.isBroken && !(error instanceof FenceError)
       && await lossOf([...this.#blocks, ...this.#assertions.filter((one) => !one.isSkipped)]);
     const explained = loss ? this.#isCommitting ? inDoubt(loss) : loss : this.#explainAtOnce(error);
-    if (explained instanceof Refused) remember(guard, this.#blocks, explained, this.#caller.at);
-    return explained;
+    if (!(explained instanceof Refused)) return explained;
+    remember(guard, this.#blocks, explained, this.#caller.at);
+    // MikroORM throws its own class, with a copy of the members. So the cause says what it was.
+    return Object.assign(new Refused(explained.message, { cause: explained }), explained);
   }
 
   /** Without the database. @param {any} error */

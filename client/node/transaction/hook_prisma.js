@@ -69,7 +69,13 @@ function extend(client, probed) {
         const isOwned = currentBlocks().blocks.length > 0;
         if (isOwned) await (probed.passed ??= probe(extended));
         if (isOwned || storage.getStore() || openTurns > 0) await nextTurn();
-        return query(args);
+        try {
+          return await query(args);
+        } catch (/** @type {any} */ error) {
+          // Prisma keeps only the code and the message of an error that it does not know.
+          if (/^ZF/.test(error?.code)) error.cause ??= currentBlocks().blocks.at(-1)?.refusal;
+          throw error;
+        }
       },
     },
     client: {

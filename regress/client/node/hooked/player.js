@@ -88,6 +88,7 @@ async function playCase({ library, where, port, steps, shortLease }) {
     }
   }
 
+  await app.rows(app.db, 'SELECT 1');  // Sequelize and MikroORM set themselves up at the first use
   await play(steps, app.db).catch((error) => faults.push(inspect(error)));
   await Promise.all(Object.values(sessions).map((one) => one.close()));
   await ask('assert_no_open_transaction');
