@@ -94,7 +94,7 @@ test("a job's stop waits a limited time for its run", async (t) => {
   const [keys, count] = logging(t), key = newKey();
   for (const [timeout, done] of [[100, []], [Infinity, ['0']]]) {
     let end;
-    const job = keys.every('app', key, FOR_EVER, () => new Promise((resolve) => { end = resolve; }));
+    const job = keys.every('app', key, FOR_EVER, () => new Promise((free) => { end = free; }));
     await until(() => end);
     if (done.length > 0) setTimeout(end, 200);
     await job.stop(timeout);

@@ -74,7 +74,8 @@ test("callbacks run in their caller's context, also from a full pool", async (t)
     (done) => client.query(new pg.Query('SELECT 1')).on('end', done)];
   const check = async (owner) => assert.deepEqual(await Promise.all(ways.map((way) =>
     new Promise((resolve) => way(() => resolve(currentOwner() === owner))))), ways.map(() => true));
-  const keys = session(t), owners = await Promise.all([1, 2].map(() => keys.acquire('a', newKey())));
+  const keys = session(t);
+  const owners = await Promise.all([1, 2].map(() => keys.acquire('a', newKey())));
   await Promise.all([owners[0].use(check), check(undefined), owners[1].use(check)]);
 });
 

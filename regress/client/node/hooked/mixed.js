@@ -1,5 +1,5 @@
 'use strict';
-// Many callers share one client of each library: some healthy, some deposed, and some without a key.
+// Many callers share one client of each library: some healthy, some deposed, and some unowned.
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
 const { Refused, SetupError, followOwner, prismaExtension } = require('fencedb');
@@ -78,7 +78,7 @@ for (const later of [false, true]) {
         (n) => db.$transaction((tx) => app.write(tx, n)),
         async (n) => {
           await Promise.all([1, 2].map((id) => db.note.findUnique({ where: { n: id } })));
-          await ask(`INSERT INTO note VALUES (${n})`);  // past the hook, so the read must be refused
+          await ask(`INSERT INTO note VALUES (${n})`);  // unhooked, so the read must be refused
         }]);
     });
 }

@@ -37,7 +37,7 @@ def players_between_cases():
 
 
 def combinations():
-    """The editions take turns. A case that waits runs on a pool, on single clients and on Prisma."""
+    """The editions take turns. A case that waits runs on a pool, single clients and Prisma."""
     for row, (case, steps) in enumerate(CASES.items()):
         for column, name in enumerate(LIBRARIES):
             if not waits_for_a_lease(steps) or name in ("pg", "knex", "prisma"):
