@@ -200,7 +200,12 @@ class AsyncGuard(PsycopgGuard):
             yield value
 
     async def stream(self, query: Any, rows: Callable[[], Any]) -> AsyncIterator[Any]:
-        async with self.guarding(query), AsyncExitStack() as stack:
+        async with AsyncExitStack() as stack:
+            if self.is_needed():
+                # Not even its own task shares this turn. After a break, the loop closes the stream
+                # later, and the next statement must not join its transaction meanwhile.
+                await stack.enter_async_context(self.turn.lock())
+                await stack.enter_async_context(GuardedCall(self, query))
             stack.push_async_callback((source := rows()).aclose)  # it holds the driver's lock
             async for row in source:
                 yield row

@@ -1,0 +1,22 @@
+"""Less usual ways to use a hooked connection."""
+import functools
+
+import pytest
+from client.python.either import do, fencedb, in_loop, inside
+from client.python.hooked import HOOKED, django_with
+from places import NOT_ON_SQLITE
+
+pytestmark = [pytest.mark.newest, pytest.mark.with_oldest, NOT_ON_SQLITE]
+refused = functools.partial(pytest.raises, fencedb.Refused)
+WRITE = "INSERT INTO note VALUES (1)"
+
+
+@pytest.mark.parametrize("rows", [3, 10 ** 9])
+@in_loop
+async def test_a_write_after_an_abandoned_stream_is_stored(place, stage, session, rows):
+    async with HOOKED["pool_async"]().open(place[1]) as app, app.connect(autocommit=True) as db:
+        with session.acquire("app", "a"):
+            async for _ in db.cursor().stream(f"SELECT generate_series(1, {rows})"):
+                break
+            await db.execute(WRITE)
+            stage.stored("1")
