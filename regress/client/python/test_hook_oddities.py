@@ -20,3 +20,11 @@ async def test_a_write_after_an_abandoned_stream_is_stored(place, stage, session
                 break
             await db.execute(WRITE)
             stage.stored("1")
+
+
+@in_loop
+async def test_a_stream_commits_although_its_end_was_not_read(place, stage, session):
+    async with HOOKED["pool"]().open(place[1]) as app, app.connect(autocommit=True) as db:
+        with session.acquire("app", "a"):
+            assert next(db.cursor().stream(f"{WRITE} RETURNING n")) == (1,)
+    stage.stored("1")

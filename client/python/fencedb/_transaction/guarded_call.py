@@ -6,7 +6,7 @@ from functools import partial
 from typing import Any, Callable, Iterable
 
 from .._connection import statements as sql
-from .._connection.postgresql import BROKEN, IDLE, INERROR
+from .._connection.postgresql import BROKEN, IDLE, INERROR, INTRANS
 from .._connection.transient_errors import driver_error, is_disconnect, is_of_database, sqlstate
 from .._errors import ConnectionLost, FenceError, Refused
 from .._runtime import Result, finish
@@ -58,6 +58,9 @@ class GuardedCall:
 
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         self.guard.running -= 1
+        if (isinstance(error, GeneratorExit) and self.kind is Kind.STATEMENT
+                and self.guard.status() == INTRANS):
+            error = None  # a stream was closed early, but its statement had succeeded
         try:
             if error is None:
                 await self.after()
