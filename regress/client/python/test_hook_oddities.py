@@ -28,3 +28,30 @@ async def test_a_stream_commits_although_its_end_was_not_read(place, stage, sess
         with session.acquire("app", "a"):
             assert next(db.cursor().stream(f"{WRITE} RETURNING n")) == (1,)
     stage.stored("1")
+
+
+@pytest.mark.parametrize("end", ["commit", "rollback"])
+@pytest.mark.parametrize("driver", ["pool", "pool_async"])
+@in_loop
+async def test_each_two_phase_transaction_of_a_pool_asserts(place, stage, session, driver, end):
+    async with HOOKED[driver]().open(place[1]) as app, inside(app.pool.connection()) as db:
+        with refused(), session.acquire("app", "a"):
+            await do(db.tpc_begin("first"))
+            await do(db.execute("SELECT 1"))
+            await do(getattr(db, f"tpc_{end}")())
+            stage.depose("a")
+            await do(db.tpc_begin("second"))
+            await do(db.execute(WRITE))
+        await do(db.tpc_rollback())
+
+
+@in_loop
+async def test_each_two_phase_transaction_of_an_engine_asserts(place, stage, session):
+    async with HOOKED["sqlalchemy_psycopg2"]().open(place[1]) as app:
+        with app.engine.connect() as db, refused(), session.acquire("app", "a"):
+            db.begin_twophase()
+            db.exec_driver_sql("SELECT 1")
+            db.rollback()
+            stage.depose("a")
+            db.begin_twophase()
+            db.exec_driver_sql(WRITE)

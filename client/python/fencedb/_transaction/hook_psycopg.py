@@ -22,7 +22,8 @@ from .guard import Guard
 from .guarded_call import GuardedCall
 from .owner_calls import Ownership
 
-METHODS = "cursor", "commit", "rollback", "transaction", "pipeline", "close"
+METHODS = ("cursor", "commit", "rollback", "transaction", "pipeline", "close", "tpc_begin",
+           "tpc_rollback")
 
 
 class PsycopgGuard(Guard):
@@ -80,6 +81,12 @@ class PsycopgGuard(Guard):
 
     def rollback(self) -> Any:
         return self.call(ROLLBACK, self.own["rollback"])
+
+    def tpc_begin(self, xid: Any) -> Any:
+        return self.call(Control(Kind.BEGIN), partial(self.own["tpc_begin"], xid))
+
+    def tpc_rollback(self, xid: Any = None) -> Any:
+        return self.call(ROLLBACK, partial(self.own["tpc_rollback"], xid))
 
     def close(self) -> Any:
         if getattr(getattr(self.db, "_pool", None), "close_returns", False):

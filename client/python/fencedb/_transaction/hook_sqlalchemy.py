@@ -16,12 +16,13 @@ from .._current import unfenced
 from .._errors import FenceError, SetupError
 from . import unflushed
 from .application_drivers import Joined
-from .control import COMMIT, ROLLBACK, Control
+from .control import COMMIT, ROLLBACK, Control, Kind
 from .guard import Guard, require_names
 from .guarded_call import guarded
 
 EXECUTES = "do_execute", "do_executemany", "do_execute_no_params"
 ENDS = {"do_commit": COMMIT, "do_rollback": ROLLBACK, "do_close": ROLLBACK, "do_terminate": None}
+TWO_PHASE = {"do_begin_twophase": Control(Kind.BEGIN), "do_rollback_twophase": ROLLBACK}
 
 
 async def wait_in_greenlet(awaitable: Awaitable[Any]) -> Any:
@@ -100,6 +101,12 @@ class Hook:
                 guard.wait = None
                 self.call(guard, ROLLBACK, lambda: None)
 
+    def two_phase(self, control: Control, own: Callable[..., object], connection: Any, *rest: Any,
+                  **options: Any) -> None:
+        """Unseen, a new transaction would pass for the last one, which has asserted already."""
+        self.call(self.guard_of(connection.connection), control,
+                  partial(own, connection, *rest, **options))
+
     def handle_error(self, context: Any) -> None:
         connection = context.connection
         if not connection or connection.closed or connection.invalidated:
@@ -158,7 +165,7 @@ def require_support(dialect: Any) -> None:
         raise SetupError("follow_owner needs PostgreSQL with psycopg, psycopg2 or asyncpg, not"
                          f" {dialect.name}+{dialect.driver}")
     require = partial(require_names, f"SQLAlchemy {number}")
-    require(dialect, *EXECUTES, *ENDS, "initialize")
+    require(dialect, *EXECUTES, *ENDS, *TWO_PHASE, "initialize")
     require(dialect.dispatch.do_execute, "parent_listeners")
     require(import_module("sqlalchemy.util"), "await_only", "greenlet_spawn")
     require(orm.InstanceState, "_modified_event")
@@ -181,5 +188,7 @@ def hook(engine: Any, require_owner: bool) -> None:
                 listeners.appendleft(listener_for(event))
         for name, control in ENDS.items():
             setattr(dialect, name, partial(found.end, control, getattr(dialect, name)))
+        for name, control in TWO_PHASE.items():
+            setattr(dialect, name, partial(found.two_phase, control, getattr(dialect, name)))
         dialect.initialize = unfenced()(dialect.initialize)
     found.require_owner = require_owner
