@@ -55,3 +55,27 @@ async def test_each_two_phase_transaction_of_an_engine_asserts(place, stage, ses
             stage.depose("a")
             db.begin_twophase()
             db.exec_driver_sql(WRITE)
+
+
+def note_class():
+    from sqlalchemy import Column, Integer, orm
+
+    class Note(orm.declarative_base()):
+        __tablename__ = "note"
+        n = Column(Integer, primary_key=True)
+    return Note
+
+
+@pytest.mark.parametrize("lost", ["a", "b"])
+@in_loop
+async def test_a_change_keeps_its_owners_in_an_unfenced_autoflush(place, stage, session, lost):
+    from sqlalchemy.orm import Session
+    Note = note_class()
+    async with HOOKED["sqlalchemy"]().open(place[1]) as app, inside(Session(app.engine)) as orm:
+        with refused(), session.acquire("app", "a"), session.acquire("app", "b"):
+            orm.add(Note(n=1))
+            stage.depose(lost)
+            with fencedb.unfenced():
+                orm.query(Note).count()
+                orm.commit()
+    stage.stored("")

@@ -141,6 +141,7 @@ def watch_sessions() -> None:
     """No public event reports every change of an object."""
     orm, listen = import_module("sqlalchemy.orm"), import_module("sqlalchemy.event").listen
     modified, attach = orm.InstanceState._modified_event, orm.Session._before_attach
+    flush = orm.Session._flush
 
     @wraps(modified)
     def on_modified(state: Any, *arguments: Any, **options: Any) -> Any:
@@ -152,7 +153,13 @@ def watch_sessions() -> None:
         unflushed.note_change(state, session)
         return attach(session, state, *rest)
 
+    @wraps(flush)
+    def on_flush(session: Any, *arguments: Any, **options: Any) -> Any:
+        with unflushed.with_their_owners(session):
+            return flush(session, *arguments, **options)
+
     orm.InstanceState._modified_event, orm.Session._before_attach = on_modified, on_attach
+    orm.Session._flush = on_flush
     listen(orm.Session, "before_flush", lambda session, *_: unflushed.refuse_late(session))
     listen(orm.Session, "after_transaction_end", lambda session, _: unflushed.pending(session))
 
@@ -169,7 +176,7 @@ def require_support(dialect: Any) -> None:
     require(dialect.dispatch.do_execute, "parent_listeners")
     require(import_module("sqlalchemy.util"), "await_only", "greenlet_spawn")
     require(orm.InstanceState, "_modified_event")
-    require(orm.Session, "_before_attach")
+    require(orm.Session, "_before_attach", "_flush")
     if dialect.driver == "asyncpg":
         module = import_module("sqlalchemy.dialects.postgresql.asyncpg")
         require(getattr(module, "AsyncAdapt_asyncpg_connection", None), "_transaction")

@@ -6,15 +6,17 @@ from __future__ import annotations
 import asyncio
 import threading
 import weakref
+from contextlib import nullcontext
 from functools import partial
 from importlib import import_module
-from typing import Any
+from typing import Any, ContextManager
 
+from .._current import only_within, scopes
 from .._runtime import running_loop
 from .block import Block, current_blocks
 
 HOOK = "_fence_hook"  # the attribute of a hooked dialect
-# For each Session, the state of each changed object, and the innermost blocks that changed it.
+# For each Session, the state of each changed object, and the blocks in which it was changed.
 changes: weakref.WeakKeyDictionary[Any, weakref.WeakKeyDictionary[Any, set[Block]]] = (
     weakref.WeakKeyDictionary())
 
@@ -33,8 +35,8 @@ def note_change(state: Any, session: Any = None) -> None:
     if blocks:
         if session not in changes:
             changes[session] = weakref.WeakKeyDictionary()
-        changes[session].setdefault(state, set()).add(block := blocks[-1])
-        block.flushes[id(session)] = partial(flush, block, weakref.ref(session), worker())
+        changes[session].setdefault(state, set()).update(blocks)
+        blocks[-1].flushes[id(session)] = partial(flush, blocks[-1], weakref.ref(session), worker())
 
 
 def is_pending(state: Any, session: Any, deleted: Any) -> bool:
@@ -83,6 +85,14 @@ async def flush(block: Block, reference: weakref.ref[Any], user: object, awaits:
         await import_module("sqlalchemy.util").greenlet_spawn(session.flush)
     else:
         session.flush()
+
+
+def with_their_owners(session: Any) -> ContextManager[None]:
+    """For a flush in `unfenced` or in another thread, while the blocks of its changes go on."""
+    current = current_blocks()
+    absent = {block for state, blocks in pending(session).items() for block in blocks
+              if block not in current and not block.ended and hooked_dialect(session, state)}
+    return only_within((*scopes.get(), *absent)) if absent else nullcontext()
 
 
 def refuse_late(session: Any) -> None:
