@@ -1,5 +1,6 @@
 """Less usual ways to use a hooked connection."""
 import functools
+from unittest.mock import patch
 
 import pytest
 from client.python.either import do, fencedb, in_loop, inside
@@ -79,3 +80,10 @@ async def test_a_change_keeps_its_owners_in_an_unfenced_autoflush(place, stage, 
                 orm.query(Note).count()
                 orm.commit()
     stage.stored("")
+
+
+def test_a_later_patch_of_djangos_base_class_takes_effect(place):
+    with django_with(place[1]) as db:
+        with patch("django.db.backends.base.base.BaseDatabaseWrapper.connect") as connect:
+            db.connection.connect()
+        connect.assert_called_once()

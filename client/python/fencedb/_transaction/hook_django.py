@@ -151,15 +151,18 @@ REPLACED: dict[str, Own] = {
     "_rollback": roll_back, "_close": roll_back, "on_commit": on_commit}
 
 
-def replace(kind: type, name: str, way: Own, alias_of: Callable[[Any], str]) -> None:
+def replace(kind: Any, name: str, way: Own, alias_of: Callable[[Any], str]) -> None:
     if getattr(own := inspect.getattr_static(kind, name), "_fence_way", None) is way:
         return
+    is_inherited = name not in vars(kind)
 
     @wraps(own)
     def method(self: Any, *arguments: Any, **options: Any) -> Any:
-        if alias_of(self) in aliases:
-            return way(self, own.__get__(self), *arguments, **options)
-        return own.__get__(self)(*arguments, **options)
+        # A tracer, a test or the hook of another alias may have patched the base class since.
+        bound = getattr(super(kind, self), name) if is_inherited else own.__get__(self)
+        if alias_of(self) in aliases and getattr(bound, "_fence_way", None) is not way:
+            return way(self, bound, *arguments, **options)
+        return bound(*arguments, **options)
     vars(method)["_fence_way"] = way
     setattr(kind, name, method)
 
