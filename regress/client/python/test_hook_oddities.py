@@ -87,3 +87,10 @@ def test_a_later_patch_of_djangos_base_class_takes_effect(place):
         with patch("django.db.backends.base.base.BaseDatabaseWrapper.connect") as connect:
             db.connection.connect()
         connect.assert_called_once()
+
+
+def test_django_logs_which_partial_has_failed_on_commit(place, session, caplog):
+    with django_with(place[1]) as db, session.acquire("app", "a"):
+        with patch("django.utils.log.AdminEmailHandler.emit"):  # in 4.2 it needs a SECRET_KEY
+            db.transaction.on_commit(functools.partial(divmod, 1, 0), robust=True)
+    assert "divmod" in caplog.messages[-1]

@@ -129,11 +129,25 @@ def roll_back(wrapper: Any, own: Own) -> None:
         raise import_module("django.db").OperationalError(str(loss)) from loss
 
 
+class Nameless:
+    """Carries a callback such as a partial. Django logs its text if it fails. To take that text
+    earlier would evaluate a QuerySet among its arguments."""
+
+    def __init__(self, callback: Own) -> None:
+        self.callback, self.carried = callback, carry(callback)
+
+    def __call__(self) -> Any:
+        return self.carried()
+
+    def __getattr__(self, name: str) -> Any:
+        return str(self.callback) if name == "__qualname__" else self.__getattribute__(name)
+
+
 def on_commit(wrapper: Any, own: Own, func: Any, *rest: Any, **options: Any) -> None:
     """A TestCase runs its callbacks late, even those that would otherwise run inside the block."""
     if scopes.get() and not is_in_test_case(wrapper):
         with suppress(TypeError):  # Django has its own error
-            func = carry(func)
+            func = carry(func) if hasattr(func, "__qualname__") else Nameless(func)
     own(func, *rest, **options)
 
 
