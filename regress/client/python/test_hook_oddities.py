@@ -1,4 +1,5 @@
 """Less usual ways to use a hooked connection."""
+import asyncio
 import functools
 from unittest.mock import patch
 
@@ -6,6 +7,7 @@ import pytest
 from client.python.either import do, fencedb, in_loop, inside
 from client.python.hooked import HOOKED, django_with
 from places import NOT_ON_SQLITE
+from program import LONGEST
 
 pytestmark = [pytest.mark.newest, pytest.mark.with_oldest, NOT_ON_SQLITE]
 refused = functools.partial(pytest.raises, fencedb.Refused)
@@ -94,3 +96,20 @@ def test_django_logs_which_partial_has_failed_on_commit(place, session, caplog):
         with patch("django.utils.log.AdminEmailHandler.emit"):  # in 4.2 it needs a SECRET_KEY
             db.transaction.on_commit(functools.partial(divmod, 1, 0), robust=True)
     assert "divmod" in caplog.messages[-1]
+
+
+@pytest.mark.parametrize("driver", ["pool", "pool_async"])
+@in_loop
+async def test_a_transaction_may_wait_for_a_worker_that_uses_it(place, stage, session, driver):
+    async def work():
+        await begun.wait()
+        await (db.execute(WRITE) if app.awaits else asyncio.to_thread(db.execute, WRITE))
+
+    async with HOOKED[driver]().open(place[1]) as app, app.connect(autocommit=True) as db:
+        with session.acquire("app", "a"):
+            begun, worker = asyncio.Event(), asyncio.create_task(work())
+            async with inside(db.transaction()):
+                begun.set()
+                await asyncio.wait_for(worker, LONGEST)
+                stage.stored("")
+    stage.stored("1")

@@ -168,6 +168,8 @@ class SyncGuard(PsycopgGuard):
             block = TransactionBlock(self)
             with self.guarding(block.start):
                 value = driver.enter_context(self.own["transaction"](*arguments, **options))
+            if not self.owner:  # the body may wait for another thread that uses the transaction
+                around.close()
             ending = block.undo
             try:
                 with block.body():
@@ -228,6 +230,8 @@ class AsyncGuard(PsycopgGuard):
             async with self.guarding(block.start):
                 value = await driver.enter_async_context(
                     self.own["transaction"](*arguments, **options))
+            if not self.owner:
+                await around.aclose()
             ending = block.undo
             try:
                 with block.body():
