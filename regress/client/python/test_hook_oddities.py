@@ -113,3 +113,15 @@ async def test_a_transaction_may_wait_for_a_worker_that_uses_it(place, stage, se
                 await asyncio.wait_for(worker, LONGEST)
                 stage.stored("")
     stage.stored("1")
+
+
+@in_loop
+async def test_a_block_does_not_flush_for_ever(place, stage, session):
+    from sqlalchemy import event
+    from sqlalchemy.orm import Session
+    Note, numbers = note_class(), iter(range(1, 200))
+    async with HOOKED["sqlalchemy"]().open(place[1]) as app, inside(Session(app.engine)) as orm:
+        event.listen(orm, "after_flush_postexec", lambda *_: orm.add(Note(n=next(numbers))))
+        with pytest.raises(fencedb.FenceError, match="each flush"), session.acquire("app", "a"):
+            orm.add(Note(n=0))
+    stage.free("a")

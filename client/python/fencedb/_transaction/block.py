@@ -7,13 +7,14 @@ from .._clock import now
 from .._connection import statements as sql
 from .._connection.transient_errors import ignoring_database_errors
 from .._current import Scope, scopes
-from .._errors import Refused
+from .._errors import FenceError, Refused
 from .._logger import describe, escape, warn_once
 from .._runtime import Tasks, finish
 from .._timing import RELEASE_DEADLINE
 from .owner_calls import Ownership
 
 Kind = TypeVar("Kind")
+MOST_FLUSHES = 100  # for each Session, as in SQLAlchemy's commit
 
 
 class Block(Scope):
@@ -41,7 +42,11 @@ class Block(Scope):
     async def end(self, error: BaseException | None, awaits: bool) -> BaseException | None:
         """Returns what the block raises, where its code has raised `error`."""
         try:
+            left = MOST_FLUSHES * len(self.flushes)
             while self.flushes and not (error or self.refusal):
+                if (left := left - 1) < 0:
+                    raise FenceError("each flush at the block's end has made further changes;"
+                                     " look for a listener that adds objects after a flush")
                 await self.flushes.popitem()[1](awaits)
         except BaseException as failure:
             error = failure
