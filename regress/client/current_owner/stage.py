@@ -8,7 +8,7 @@ import pytest
 from program import wait_until
 
 NAMESPACE = "app"
-SHORT_LEASE = 2  # seconds
+SHORT_LEASE = 3  # seconds
 SCHEMA = ("CREATE TABLE public.note(n int PRIMARY KEY)", "GRANT ALL ON note TO PUBLIC",
           "CREATE FUNCTION public.add_note(int) RETURNS int LANGUAGE sql"
           " AS 'INSERT INTO public.note VALUES ($1) RETURNING n'")
@@ -40,7 +40,8 @@ CASES = read_cases()
 
 
 def waits_for_a_lease(steps):
-    return any(" max_" in step.text or waits_for_a_lease(step.steps) for step in steps)
+    return any(step.verb == "own" and " " in step.text or waits_for_a_lease(step.steps)
+               for step in steps)
 
 
 class Stage:

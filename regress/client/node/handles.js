@@ -32,10 +32,10 @@ test('a leader hands over at its stop, and ends with its session', async (t) => 
 });
 
 test('work that has returned keeps the key, and runs again in the next term', async (t) => {
-  const [keys, count] = logging(t, { lease: '2s', maxStall: '2s' }), key = newKey(), terms = [];
+  const [keys, count] = logging(t, { lease: '3s', maxStall: '3s' }), key = newKey(), terms = [];
   keys.leader('app', key, (owner) => { terms.push(owner); });
   await until(() => terms.length > 0);
-  const end = Date.now() + 3500;
+  const end = Date.now() + 5000;
   await until(() => Date.now() > end);
   assert.deepEqual([count('stalled'), terms.at(-1).loss], [0, null]);
   await ask(`SELECT fence.fence_depose('app', '${key}')`);

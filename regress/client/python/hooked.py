@@ -109,6 +109,7 @@ def django_with(dsn, driver="psycopg", aliases=("default",), require_owner=False
     from django.conf import settings
     if not settings.configured:
         settings.configure()
+    settings.LOGGING_CONFIG = None  # it would try to mail each error
     django.setup()
     where = address(("", dsn))
     name = where.pop("database")

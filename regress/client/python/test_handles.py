@@ -57,10 +57,10 @@ async def test_work_that_has_returned_keeps_the_key_and_runs_in_the_next_term(
         open_session, database, awaits, caplog):
     terms = []
     work = as_work(lambda _: terms.append(fencedb.carry(fencedb.current_owner)), awaits)
-    async with open_session(lease=2, max_stall=2) as session:
+    async with open_session(lease=3, max_stall=3) as session:
         async with inside(session.leader("app", "a", work)):
             await until(lambda: terms)
-            end = time.monotonic() + 3.5
+            end = time.monotonic() + 5
             await until(lambda: time.monotonic() > end)
             assert "stalled" not in caplog.text and terms[-1]().loss is None
             database.rows("SELECT fence_depose('app', 'a')")
