@@ -179,6 +179,7 @@ check-long-scenes check-all-scenes: all-built
 	@$(call pytest,scenes) -m '$(SCENES)' -n 8 --dist load regress/client/scenes
 
 check-mutations: all-built
+	@scripts/deps newest-python && scripts/deps newest-node
 	@$(call pytest,mutations) -m mutations --dist load $(EVERY_SUITE)
 
 TIDY_FLAGS = -std=c++17 $(DEFINES) -I. -I$(BUILD)/obj $(CLIENT_INCLUDES)

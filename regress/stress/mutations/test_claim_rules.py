@@ -1,11 +1,7 @@
 """Removes one condition at a time under which a client must not claim its key after a failover.
 A test must then fail. docs/operations/failover.md has the conditions."""
-import shutil
-import sys
-
 import pytest
-import variant
-from commands import run
+from stress.mutations.patched_client import assert_noticed
 
 pytestmark = pytest.mark.mutations
 
@@ -57,30 +53,8 @@ RULES = {
         "unrefused": ("lease_failover_claim.go", "!o.superseded.Load()", "true", REFUSED),
         "leader or fleet": ("lease_failover_claim.go", "o.resumes &&", "", OTHER_KEYS)},
 }
-# client: its source, and where a build has it
-SOURCES = {"python": (variant.built("python-package"), "python-package", "fencedb"),
-           "node": (variant.built("node-package"), "node-package", "fencedb"),
-           "go_pq": (variant.TOP / "client/go", "go/src/fencedb", "")}
 
 
 @pytest.mark.parametrize("client, rule", [(one, rule) for one in RULES for rule in RULES[one]])
 def test_a_removed_condition_is_noticed(client, rule, tmp_path):
-    file, intact, broken, (tests, selection) = RULES[client][rule]
-    source, copy, package = SOURCES[client]
-    build = tmp_path / "build"
-    shutil.copytree(source, build / copy)
-    for part in variant.built("").iterdir():
-        if not (build / part.name).exists():
-            (build / part.name).symlink_to(part)
-
-    def status():
-        return run("env", f"BUILD={build}", sys.executable, "-B", "-m", "pytest", "-c",
-                   "regress/pytest.ini", f"--basetemp={tmp_path}/inner", f"regress/client/{tests}",
-                   "-x", "-k", selection.format(client=client))[0]
-
-    assert status() == 0
-    path = build / copy / package / file
-    text = path.read_text()
-    assert text.count(intact) == 1
-    path.write_text(text.replace(intact, broken))
-    assert status() == 1
+    assert_noticed(client, RULES[client][rule], tmp_path)
