@@ -1,10 +1,10 @@
 'use strict';
 // One call of a client's `query` in any of pg's forms, whose sending and answer the hook can delay.
-const { bound } = require('../current');
+const { bound, enclosing } = require('../current');
 
 const HANDLERS = ['handleRowDescription', 'handleDataRow', 'handlePortalSuspended', 'handleError',
   'handleEmptyQuery', 'handleCommandComplete', 'handleReadyForQuery', 'handleCopyInResponse',
-  'handleCopyData', 'emit', 'push', 'close'];
+  'handleCopyData', 'emit', 'push', 'read', 'close'];
 /**
  * For each submittable, its latest call's context, and what that call does instead of some methods.
  * @type {WeakMap<object, {run: (work: () => any) => any, instead: Record<string, Function>}>}
@@ -16,12 +16,17 @@ function bindSubmittable(query) {
   for (const name of calls.has(query) ? [] : HANDLERS) {
     const method = query[name];
     if (typeof method !== 'function') continue;
-    query[name] = (/** @type {any[]} */ ...words) => calls.get(query)?.run(() => {
-      const own = (/** @type {any[]} */ ...given) => method.apply(query, given);
-      const instead = calls.get(query)?.instead[name];
-      if (name === 'close') words = words.map(bound);
-      return instead ? instead(own, ...words) : own(...words);
-    });
+    const callsBack = name === 'read' || name === 'close';
+    query[name] = function (/** @type {any[]} */ ...words) {
+      // A cursor may be older than the block that reads it.
+      if (callsBack && enclosing().length > 0) words = words.map(bound);
+      return calls.get(query)?.run(() => {
+        const own = (/** @type {any[]} */ ...given) => method.apply(query, given);
+        const instead = calls.get(query)?.instead[name];
+        if (callsBack) words = words.map(bound);
+        return instead ? instead(own, ...words) : own(...words);
+      });
+    };
   }
   calls.set(query, { run: bound((/** @type {() => any} */ work) => work()), instead: {} });
 }

@@ -66,7 +66,7 @@ def test_case(case, library, place, database, node, idle_players, request):
 
 
 @NOT_ON_SQLITE
-@pytest.mark.parametrize("program", ["driver", "mixed"])
+@pytest.mark.parametrize("program", ["driver", "mixed", "oddities"])
 def test_program(place, database, node, program):
     Stage(database)
     variables = {f"PG{name.upper()}": str(value) for name, value in address(place).items()}

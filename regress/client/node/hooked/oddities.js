@@ -1,0 +1,40 @@
+'use strict';
+// Less usual ways to call node-postgres, each of which the hook has once got wrong.
+const assert = require('node:assert/strict');
+const { beforeEach, test } = require('node:test');
+const { Refused, currentOwner, followOwner } = require('fencedb');
+const pg = require('pg');
+const Cursor = require('pg-cursor');
+const { ask, newKey, session, takeOver } = require('../place');
+
+const insert = (n) => `INSERT INTO note VALUES (${n})`;
+const stored = async (...numbers) =>
+  assert.deepEqual((await ask('SELECT n FROM note ORDER BY n')).map(Number), numbers);
+const own = (t, work) => session(t, { logger: { warn() {} } }).acquire('app', newKey(), work);
+
+function hookedPool(t) {
+  const pool = followOwner(new pg.Pool({ max: 1 }));
+  t.after(() => pool.end());
+  return pool;
+}
+
+function hookedClient(t) {
+  const client = followOwner(new pg.Client());
+  t.after(() => client.end());
+  return client.connect();
+}
+
+beforeEach(() => ask('DELETE FROM note'));
+
+test("a cursor's callback has the owner of its read, or else of the cursor", async (t) => {
+  const client = await hookedClient(t), pool = hookedPool(t);
+  const early = client.query(new Cursor('SELECT generate_series(1, 3)'));
+  await assert.rejects(own(t, async (owner) => {
+    await takeOver(owner);
+    await Promise.allSettled([(done) => early.read(1, done), (done) => early.close(done)].map(
+      (call, n) => new Promise((resolve) => call(() => resolve(pool.query(insert(n)))))));
+  }), Refused);
+  await stored();
+  const [owner, late] = await own(t, (mine) => [mine, client.query(new Cursor('SELECT 1'))]);
+  assert.equal(await new Promise((resolve) => late.read(2, () => resolve(currentOwner()))), owner);
+});
