@@ -17,6 +17,8 @@ class Guard {
   #begunIn = [];
   isBroken = false;
   brokeUnderOwner = false;
+  /** Its transaction is aborted, perhaps by an assertion, which is then not listed. */
+  failedUnderOwner = false;
   #wake = () => {};
 
   /** @param {any} client @param {(...words: any[]) => any} query its own */
@@ -27,7 +29,11 @@ class Guard {
 
   /** Idle, in a transaction, or in a failed one. @returns {'I' | 'T' | 'E' | 'broken'} */
   get status() { return this.isBroken ? 'broken' : this.client.getTransactionStatus(); }
-  get hasOwnedTransaction() { return this.assertions.size > 0 || this.#begunIn.length > 0; }
+
+  get hasOwnedTransaction() {
+    return this.assertions.size > 0 || this.#begunIn.length > 0 || this.failedUnderOwner;
+  }
+
   get begunIn() { return this.#begunIn; }
 
   set begunIn(blocks) {

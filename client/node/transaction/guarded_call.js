@@ -79,6 +79,7 @@ class GuardedCall {
       }
     }
     unwatch();
+    guard.failedUnderOwner = isOwned && guard.status === 'E';
     if (guard.status === 'I') guard.begunIn = [];
     else if (wasIdle && !this.#began) guard.begunIn = this.#blocks;
     for (const one of guard.status === 'I' ? this.#assertions : this.#ending) {

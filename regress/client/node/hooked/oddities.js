@@ -38,3 +38,20 @@ test("a cursor's callback has the owner of its read, or else of the cursor", asy
   const [owner, late] = await own(t, (mine) => [mine, client.query(new Cursor('SELECT 1'))]);
   assert.equal(await new Promise((resolve) => late.read(2, () => resolve(currentOwner()))), owner);
 });
+
+test('a COMMIT after the block fails if a refusal has aborted the transaction', async (t) => {
+  const pool = hookedPool(t);
+  for (const commits of [true, false]) {
+    const client = await pool.connect();
+    try {
+      await client.query(`BEGIN; ${insert(1)}`);
+      await assert.rejects(
+        own(t, (owner) => takeOver(owner).then(() => client.query(insert(9)))), Refused);
+      if (commits) await assert.rejects(client.query('COMMIT'), /rolled back/);
+    } finally {
+      client.release();
+    }
+    await pool.query(`${insert(2)} ON CONFLICT DO NOTHING`);
+  }
+  await stored(2);
+});
