@@ -38,6 +38,9 @@ function inCallersContext([config, ...rest]) {
   return [config, ...rest.map(bound)];
 }
 
+/** @type {(value: unknown) => unknown} */
+const copyArrays = (value) => Array.isArray(value) ? value.map(copyArrays) : value;
+
 /** A text or a config, with a callback or a promise. */
 class PlainQuery {
   /** It would report its success before the hook's COMMIT. */
@@ -50,11 +53,12 @@ class PlainQuery {
   /** @param {import('./guard').Guard} guard @param {any[]} words */
   constructor(guard, [config, values, callback]) {
     this.guard = guard;
-    // pg reads a config at the call, so the application may change it afterwards.
+    // An idle client reads its arguments at the call, so the application may then change them.
     this.config = typeof config === 'string' || config.submit ? config : { ...config,
-      text: config.text, values: config.values, name: config.name, callback: undefined };
+      text: config.text, values: copyArrays(config.values), name: config.name,
+      callback: undefined };
     this.text = typeof config === 'string' ? config : config.text;
-    this.values = typeof values === 'function' ? undefined : values;
+    this.values = typeof values === 'function' ? undefined : copyArrays(values);
     this.callback = callback || (typeof values === 'function' ? values : config.callback);
     if (config.submit) {
       this.returned = config;

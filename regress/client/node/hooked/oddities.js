@@ -55,3 +55,16 @@ test('a COMMIT after the block fails if a refusal has aborted the transaction', 
   }
   await stored(2);
 });
+
+test('the caller may reuse its arrays as soon as it has called query', async (t) => {
+  const client = await hookedClient(t), text = 'INSERT INTO note SELECT unnest($1::int[])';
+  await own(t, async () => {
+    for (const n of [1, 2]) {
+      const values = [[n]];
+      const sent = n === 1 ? client.query(text, values) : client.query({ text, values });
+      values[0].length = 0;
+      await sent;
+    }
+  });
+  await stored(1, 2);
+});
