@@ -59,6 +59,11 @@ class GuardedCall {
     const guard = this.#guard, query = this.#query, { blocks, unfenced } = this.#caller;
     await guard.settle();
     if (query.isOver && this.#kind !== 'rollback') return;
+    // A client that has failed to connect would accept the statement, and never answer.
+    if (!guard.client.getTransactionStatus()) {
+      for (const { transactions } of blocks) transactions.steps?.attempt();
+      return query.answer(new Error('Connection terminated'));
+    }
     const all = [...new Set([...unfenced && !blocks.length ? [] : guard.begunIn, ...blocks])];
     this.#blocks = all.filter((block) => !all.some((other) => other.replaces(block)));
     const isOwned = all.length > 0 || guard.hasOwnedTransaction, wasIdle = guard.status === 'I';

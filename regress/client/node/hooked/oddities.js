@@ -68,3 +68,9 @@ test('the caller may reuse its arrays as soon as it has called query', async (t)
   });
   await stored(1, 2);
 });
+
+test('statements that wait for a connection fail with it', async (t) => {
+  const client = followOwner(new pg.Client({ database: 'missing' }));
+  await own(t, () => Promise.all([assert.rejects(client.connect(), { code: '3D000' }),
+    ...[insert(1), 'BEGIN'].map((text) => assert.rejects(client.query(text), /terminated/))]));
+});
