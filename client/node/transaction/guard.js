@@ -16,6 +16,8 @@ class Guard {
   /** Those that were current at the BEGIN of its transaction. @type {Block[]} */
   #begunIn = [];
   isBroken = false;
+  /** It is about to break, or has. */
+  isCut = false;
   brokeUnderOwner = false;
   /** Its transaction is aborted, perhaps by an assertion, which is then not listed. */
   failedUnderOwner = false;
@@ -76,6 +78,7 @@ class Guard {
 
   /** Cancels the running statement, and closes the connection, where a late cancel could hit. */
   async cut() {
+    this.isCut = true;
     await cancel(this.client);
     this.client.connection.stream.destroy();
   }

@@ -2,7 +2,7 @@
 // Less usual ways to call node-postgres, each of which the hook has once got wrong.
 const assert = require('node:assert/strict');
 const { beforeEach, test } = require('node:test');
-const { Refused, currentOwner, followOwner } = require('fencedb');
+const { Refused, currentOwner, followOwner, unfenced } = require('fencedb');
 const pg = require('pg');
 const Cursor = require('pg-cursor');
 const { ask, newKey, session, takeOver } = require('../place');
@@ -73,4 +73,18 @@ test('statements that wait for a connection fail with it', async (t) => {
   const client = followOwner(new pg.Client({ database: 'missing' }));
   await own(t, () => Promise.all([assert.rejects(client.connect(), { code: '3D000' }),
     ...[insert(1), 'BEGIN'].map((text) => assert.rejects(client.query(text), /terminated/))]));
+});
+
+test('the next borrower does not get a client that a loss is about to close', async (t) => {
+  const pool = hookedPool(t);
+  let next;
+  await own(t, async (owner) => {
+    const client = await pool.connect();
+    await client.query(new Cursor('SELECT generate_series(1, 3)')).read(1);
+    next = unfenced(() => pool.query(insert(1))).catch((error) => error);
+    await takeOver(owner);
+    await assert.rejects(owner.check(), Refused);
+    client.release();
+  }).catch((error) => assert.ok(error instanceof Refused, error));
+  assert.equal((await next).rowCount, 1);
 });
