@@ -39,9 +39,12 @@ class Guard {
   get begunIn() { return this.#begunIn; }
 
   set begunIn(blocks) {
-    for (const block of this.#begunIn) block.begun.delete(this);
+    this.leaveBlocks();
     for (const block of this.#begunIn = blocks) block.begun.add(this);
   }
+
+  /** They no longer count its transaction as open. */
+  leaveBlocks() { for (const block of this.#begunIn) block.begun.delete(this); }
 
   /** @param {string} event of the client */
   hear(event) {

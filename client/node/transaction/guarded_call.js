@@ -265,7 +265,7 @@ function remember(guard, blocks, refusal, at) {
 async function afterBreak(guard) {
   const assertions = [...guard.assertions.values()].filter((one) => !one.isSkipped);
   const loss = await lossOf(assertions);
-  for (const block of guard.begunIn) block.begun.delete(guard);
+  guard.leaveBlocks();
   for (const one of assertions) {
     if (loss) remember(guard, one.blocks, loss, 0);
     await one.abandon(loss);

@@ -158,8 +158,10 @@ class HookedClient {
     if (guard.queue.idle && !guard.hasOwnedTransaction) return;
     const rollback = new GuardedCall(guard, queryFor(guard, ['ROLLBACK', ignore]),
       { blocks: [], unfenced: true, at: Block.clock });
-    this.#enqueue(async () => guard.hasOwnedTransaction && rollback.run())
-      .then(track(guard.begunIn));
+    this.#enqueue(async () => {
+      if (guard.hasOwnedTransaction) await rollback.run();
+      guard.leaveBlocks();  // the pool may be closing the client instead
+    }).then(track(guard.begunIn));
   }
 }
 

@@ -88,3 +88,13 @@ test('the next borrower does not get a client that a loss is about to close', as
   }).catch((error) => assert.ok(error instanceof Refused, error));
   assert.equal((await next).rowCount, 1);
 });
+
+test('a job is done although it has discarded a client in a read-only transaction', async (t) => {
+  const pool = hookedPool(t);
+  await session(t).once('app', newKey(), 1, async () => {
+    const client = await pool.connect();
+    await client.query('BEGIN READ ONLY');
+    await client.query('SELECT 1');
+    client.release(true);
+  });
+});
