@@ -21,7 +21,8 @@ function bindSubmittable(query) {
       // A cursor may be older than the block that reads it.
       if (callsBack && enclosing().length > 0) words = words.map(bound);
       return calls.get(query)?.run(() => {
-        const own = (/** @type {any[]} */ ...given) => method.apply(query, given);
+        // A tracer may have given pg a copy, and only that has the callback.
+        const own = (/** @type {any[]} */ ...given) => method.apply(this ?? query, given);
         const instead = calls.get(query)?.instead[name];
         if (callsBack) words = words.map(bound);
         return instead ? instead(own, ...words) : own(...words);

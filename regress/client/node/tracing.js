@@ -16,7 +16,7 @@ const { inspect } = require('node:util');
 const { Client, Pool } = require('pg');
 const { drizzle } = require('drizzle-orm/node-postgres');
 const { Kysely, PostgresDialect } = require('kysely');
-const { Contended, lead } = require('fencedb');
+const { Contended, followOwner, lead } = require('fencedb');
 const { ask, connect, entries, insert, newKey, notes, open, session, tick, until } =
   require('./place');
 
@@ -157,3 +157,21 @@ test('a driver that may not be pg gets the writer as a string', async (t) => {
   await onClient(db, () => owner.assertOn(query));
   assert.deepEqual([...seen], ['string']);
 });
+
+// Last, because a hook stays in its process.
+for (const pipeline of [false, true]) {
+  test(`a hooked pool serves a session, and shows no writer (pipeline: ${pipeline})`, async (t) => {
+    const recorded = record({ addSqlCommenterCommentToQueries: true }), key = newKey();
+    const pool = followOwner(new Pool({ pipeline })), mine = session(t, {}, () => pool.connect());
+    t.after(() => pool.end());
+    await mine.once('app', key, 1, () => insert(pool, key, 'a'));
+    await inSpan(() => assert.rejects(mine.acquire('app', key, async (owner) => {
+      await owner.transaction((db) => insert(db, key, 'b'));
+      await insert(pool, key, 'c');
+      await depose(owner);
+      await insert(pool, key, 'd').catch((error) => trace.getActiveSpan().recordException(error));
+    }), { code: 'ZF003' }));
+    assert.deepEqual(await notes(key), ['a', 'b', 'c']);
+    assertSecret(recorded(), ['fence_step', 'fence_assert']);
+  });
+}
