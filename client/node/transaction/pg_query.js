@@ -94,7 +94,7 @@ class PlainQuery {
   deliver(error, result) { this.callback(...error ? [error] : [null, result]); }
 
   /** @param {Record<string, (own: Function, ...words: any[]) => unknown>} instead */
-  intercept(instead) { Object.assign(calls.get(this.config) ?? {}, { instead }); }
+  intercept(instead, query = this.config) { Object.assign(calls.get(query) ?? {}, { instead }); }
 }
 
 /** An instance of pg.Query. */
@@ -113,6 +113,18 @@ class EventedQuery extends PlainQuery {
   }
 }
 
+/**
+ * pg-cursor's `close` waits for the server's answer, also on a connection that a loss has closed.
+ * @type {(broken: Promise<void>) => (own: Function, callback?: Function) => unknown}
+ */
+const closeUnless = (broken) => (own, callback) => {
+  if (!callback) return Promise.race([own(), broken]);
+  let calledBack = 0;
+  const done = (/** @type {unknown[]} */ ...words) => calledBack++ || callback(...words);
+  broken.then(() => process.nextTick(done));
+  return own(done);
+};
+
 /** A cursor, a stream or any other submittable. Once it is sent, it answers by itself. */
 class StreamedQuery extends PlainQuery {
   streams = true;
@@ -129,13 +141,20 @@ class StreamedQuery extends PlainQuery {
   }
 
   send = async (/** @type {(error: any) => any} */ explain) => {
-    if (this.config.destroyed && this.config.cursor) return;
-    let failure;
+    const { cursor, destroyed } = this.config;  // of a query stream
+    if (destroyed && cursor) return;
+    let failure, onBreak = () => {};
+    const close = closeUnless(new Promise((resolve) => { onBreak = resolve; }));
+    if (cursor?.close) {
+      bindSubmittable(cursor);
+      this.intercept({ close }, cursor);
+    }
     this.isOver = true;
-    this.intercept({ handleError: (own, error, via) => own(explain(failure = error), via) });
+    this.intercept({ close, handleError: (own, error, via) => own(explain(failure = error), via) });
     this.guard.query(this.config);
     await this.guard.settle();
     await new Promise(process.nextTick);  // pg reports a broken connection only then
+    if (this.guard.isBroken) onBreak();
     if (failure) throw failure;
   };
 

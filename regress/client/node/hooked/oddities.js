@@ -4,7 +4,9 @@ const assert = require('node:assert/strict');
 const { beforeEach, test } = require('node:test');
 const { Refused, currentOwner, followOwner, unfenced } = require('fencedb');
 const pg = require('pg');
+const copy = require('pg-copy-streams');
 const Cursor = require('pg-cursor');
+const QueryStream = require('pg-query-stream');
 const { ask, newKey, session, takeOver } = require('../place');
 
 const insert = (n) => `INSERT INTO note VALUES (${n})`;
@@ -98,3 +100,30 @@ test('a job is done although it has discarded a client in a read-only transactio
     client.release(true);
   });
 });
+
+const SERIES = 'SELECT generate_series(1, 1000000)';
+/** Each awaits `midway` while it is open. */
+const STREAMS = {
+  async cursor(client, midway) {
+    const cursor = client.query(new Cursor(SERIES));
+    await cursor.read(1).then(midway).then(() => cursor.read(1)).finally(() => cursor.close());
+  },
+  'query stream': (client, midway) => client.query(new QueryStream(SERIES)).forEach(midway),
+  'COPY stream': (client, midway) =>
+    client.query(copy.to(`COPY (${SERIES}) TO STDOUT`)).forEach(midway),
+};
+
+for (const [name, consume] of Object.entries(STREAMS)) {
+  test(`a ${name} ends when a loss closes its connection`, async (t) => {
+    const pool = hookedPool(t);
+    for (const first of ['SELECT 1', 'BEGIN']) {
+      await assert.rejects(own(t, async (owner) => {
+        const client = await pool.connect();
+        await client.query(first);
+        await consume(client, () => owner.loss
+          ?? ask(`SELECT fence.fence_depose('app', '${owner.key}')`)
+            .then(() => assert.rejects(owner.check(), Refused))).finally(() => client.release());
+      }), Refused);
+    }
+  });
+}
