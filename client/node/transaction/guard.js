@@ -18,6 +18,8 @@ class Guard {
   isBroken = false;
   /** It is about to break, or has. */
   isCut = false;
+  /** An owner's statement runs on after its query_timeout, so a loss may yet cut it. */
+  isOverdue = false;
   brokeUnderOwner = false;
   /** Its transaction is aborted, perhaps by an assertion, which is then not listed. */
   failedUnderOwner = false;

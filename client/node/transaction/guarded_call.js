@@ -196,8 +196,10 @@ class GuardedCall {
     // After query_timeout the statement runs on, and the caller does not wait for its rollback.
     if (!(error instanceof FenceError || error?.severity || isBreak(error))) {
       this.#query.answer(error);
+      guard.isOverdue = this.#blocks.length > 0 && error?.message === 'Query read timeout';
     }
     await guard.settle();
+    guard.isOverdue = false;
     if (kind !== 'rollback' && kind !== 'rollback_to') {
       for (const { steps } of this.#unasserted) steps?.attempt();
     }

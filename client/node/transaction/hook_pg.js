@@ -140,7 +140,7 @@ class HookedClient {
       isReleased = true;
       // `pool.query` would discard a sound client after each refusal.
       if (error instanceof Refused) error = undefined;
-      if (guard.isCut) error ||= true;
+      if (guard.isCut || guard.isOverdue) error ||= true;
       return outside(() => release(error));  // the pool may open a socket for the next caller
     };
     [guard.lentTo, this.#askedAt] = [blocks, askedAt];

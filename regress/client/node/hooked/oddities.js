@@ -127,3 +127,17 @@ for (const [name, consume] of Object.entries(STREAMS)) {
     }
   });
 }
+
+test('the next borrower does not get a client whose statement has timed out', async (t) => {
+  const pool = hookedPool(t), blocker = await hookedClient(t);
+  await blocker.query('BEGIN; LOCK note');
+  await own(t, async () => {
+    const client = await pool.connect();
+    await client.query('BEGIN');
+    await client.query('SELECT 1');
+    await assert.rejects(client.query({ text: insert(1), query_timeout: 300 }), /read timeout/);
+    client.release();
+    await unfenced(() => pool.query('SELECT 1').then(() => blocker.query('COMMIT')));
+  });
+  await stored();
+});
