@@ -115,7 +115,11 @@ class HookedClient {
     if (guard.isBroken && !wasBroken && (isBusy || guard.hasOwnedTransaction)) {
       const blocks = [...guard.assertions.values()].flatMap((one) => one.blocks);
       guard.brokeUnderOwner = true;
-      this.#enqueue(() => afterBreak(guard)).then(track([...blocks, ...guard.begunIn]));
+      const explained = this.#enqueue(() => afterBreak(guard)), { lentTo } = guard;
+      explained.then(track([...blocks, ...guard.begunIn]));
+      if (event === 'error' && lentTo) {
+        explained.then(() => process.nextTick(() => this.#tellBorrower(lentTo, blocks, words[0])));
+      }
     }
     if (event === 'drain' && isBusy) return false;
     const emit = () => outside(() => this.#emit(event, ...words));
@@ -129,6 +133,16 @@ class HookedClient {
     } finally {
       pool?.off('error', ignore);
     }
+  }
+
+  /**
+   * Emits the error that was held back, unless it stood for a loss.
+   * @param {Block[]} lentTo at the break @param {Block[]} asserted @param {unknown} error
+   */
+  #tellBorrower(lentTo, asserted, error) {
+    const guard = this.#guard, isLoss = [...lentTo, ...asserted].some(({ lease }) => lease.loss);
+    if (isLoss || guard.lentTo !== lentTo || guard.client.listenerCount('error') === 0) return;
+    outside(() => this.#emit('error', error));
   }
 
   /** @param {Block[]} blocks @param {number} askedAt @param {() => void} borrow */

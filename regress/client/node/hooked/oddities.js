@@ -1,6 +1,7 @@
 'use strict';
 // Less usual ways to call node-postgres, each of which the hook has once got wrong.
 const assert = require('node:assert/strict');
+const { once } = require('node:events');
 const { beforeEach, test } = require('node:test');
 const { Refused, currentOwner, followOwner, unfenced } = require('fencedb');
 const pg = require('pg');
@@ -140,4 +141,17 @@ test('the next borrower does not get a client whose statement has timed out', as
     await unfenced(() => pool.query('SELECT 1').then(() => blocker.query('COMMIT')));
   });
   await stored();
+});
+
+test("a borrower's listener hears of a break that is no loss", async (t) => {
+  const pool = hookedPool(t);
+  await own(t, async () => {
+    const client = await pool.connect(), heard = once(client, 'error');
+    await client.query('BEGIN');
+    await client.query(insert(1));
+    client.connection.stream.destroy();
+    client.release(...await heard);
+    await pool.query(insert(2));
+  });
+  await stored(2);
 });
