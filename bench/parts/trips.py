@@ -45,9 +45,16 @@ def programs(build: Path) -> dict[str, Command]:
 
 
 def hooked_programs(build: Path) -> dict[str, Command]:
-    """Debian's Django and SQLAlchemy are too old for follow_owner."""
-    return {name: ["env", f"PYTHONPATH={build}/python-package", build / "python/bin/python3",
-                   TOP / "bench/trips/hooked_calls.py", name] for name in FRAMEWORKS}
+    """Debian's libraries are too old for the hooks, so these need the newest."""
+    python, node = build / "python/bin/python3", build / "node-newest/bin/node"
+    found: dict[str, Command] = {}
+    if python.exists():
+        found |= {name: ["env", f"PYTHONPATH={build}/python-package", python,
+                         TOP / "bench/trips/hooked_calls.py", name] for name in FRAMEWORKS}
+    if node.exists():
+        path = f"{build}/node-frameworks/node_modules:{build}/node-package"
+        found["node"] = ["env", f"NODE_PATH={path}", node, TOP / "bench/trips/hooked_calls.js"]
+    return found
 
 
 @contextmanager
@@ -88,10 +95,10 @@ def run(server: Server, scale: Scale, report: Report) -> None:
     if subprocess.run([TOP / "scripts/go", "version"], capture_output=True).returncode != 0:
         del commands["go"]
     tables = [("Round trips", commands, CALLS)]
-    if (server.build / "python/bin/python3").exists():
-        tables.append(("Round trips with the hook", hooked_programs(server.build), HOOKED_CALLS))
+    if hooked := hooked_programs(server.build):
+        tables.append(("Round trips with the hook", hooked, HOOKED_CALLS))
     else:
-        report.say("The round trips with the hook need `scripts/deps newest-python`.")
+        report.say("The hooks need `scripts/deps newest-python` or `scripts/deps newest-node`.")
     for edition, title, kind in (("extension", "the extension", Stage),
                                  ("sql", "the SQL edition", SqlStage)):
         with kind(server) as stage:

@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import functools
 import os
+import re
 import sys
 import uuid
 
@@ -15,7 +16,7 @@ from client.scenes.scene_stage import stage_on
 from commands import succeed
 from node_modules import node_path
 from pgserver import Server
-from places import NOT_ON_SQLITE, ON_POSTGRESQL
+from places import NOT_ON_SQLITE
 from pooler import Pooler
 from program import wait_until
 from router import Router
@@ -45,8 +46,8 @@ def test_the_round_trips_of_transactions(place, database, engine, client):
 
 
 @pytest.mark.newest
-@ON_POSTGRESQL
-@pytest.mark.parametrize("framework", trips.FRAMEWORKS)
+@pytest.mark.parametrize("framework, engine", [
+    *((name, "postgresql") for name in (*trips.FRAMEWORKS, "node")), ("node", "sql")])
 def test_the_round_trips_with_the_hook_are_those_of_the_manual(place, database, framework):
     database.rows(trips.TABLE)
     page = (variant.TOP / "docs/performance.md").read_text(encoding="utf-8")
@@ -54,8 +55,9 @@ def test_the_round_trips_with_the_hook_are_those_of_the_manual(place, database, 
     found = trips.count(trips.hooked_programs(variant.built(""))[framework], place[1],
                         trips.HOOKED_CALLS)
 
-    rows = [f"| {text} | {found[call]} |" for call, text in trips.HOOKED_CALLS.items()]
-    assert [row for row in rows if row not in page] == []
+    column = 2 if framework == "node" else 1
+    assert found == {call: int(re.search(rf"\| {text} \| (\d+) \| (\d+) \|", page)[column])
+                     for call, text in trips.HOOKED_CALLS.items()}
 
 
 @pytest.fixture(name="servers", scope="module")
