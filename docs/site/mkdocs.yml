@@ -67,6 +67,8 @@ nav:
   - Frameworks:
       - docs/guide/django.md
       - docs/guide/fastapi.md
+      - docs/guide/nestjs.md
+      - docs/guide/fastify.md
       - docs/guide/current-owner.md
   - Clients:
       - docs/guide/python.md

@@ -6,6 +6,7 @@ import re
 import shutil
 import signal
 import sys
+from http.client import HTTPConnection
 from pathlib import Path
 
 import transcript
@@ -25,10 +26,13 @@ def blocks(guide, language):
 
 
 class Project(contextlib.ExitStack):
-    def __init__(self, guide, folder, server, database):
+    sources = "**/*.py"
+    interpreter = sys.executable, "-um"
+
+    def __init__(self, guide, folder, server, database, original=None):
         super().__init__()
         self.guide, self.server, self.database = guide, server, database
-        self.folder = shutil.copytree(PROJECTS / guide, folder / guide)
+        self.folder = shutil.copytree(original or PROJECTS / guide, folder / guide, symlinks=True)
         self.db = self.enter_context(server.connect(dbname=database))
         self.quotes = set()
 
@@ -44,7 +48,7 @@ class Project(contextlib.ExitStack):
 
     def edit(self, pattern, replacement):
         """Changes the only place in the project that matches."""
-        path, = (path for path in self.folder.rglob("*.py")
+        path, = (path for path in self.folder.glob(self.sources)
                  for _ in re.finditer(pattern, path.read_text()))
         path.write_text(re.sub(pattern, replacement, path.read_text()))
 
@@ -57,7 +61,7 @@ class Project(contextlib.ExitStack):
     def start(self, module, *words, user=APP, **variables):
         """The program has its own process group, which ends with the project."""
         program = Program(
-            ["env", "-C", self.folder, sys.executable, "-um", module, *words],
+            ["env", "-C", self.folder, *self.interpreter, module, *words],
             self.folder / f"{module}{next(NUMBERS)}.log", own_session=True, environment={
                 **self.server.variables(), **transcript.packages(), "PGUSER": user,
                 "PGDATABASE": self.database, "DATABASE_URL": f"postgresql:///{self.database}",
@@ -71,6 +75,17 @@ class Project(contextlib.ExitStack):
         program = self.start(*command, **options)
         assert program.process.wait(2 * LONGEST) == status
         return program.said()
+
+    def serve(self, *command):
+        """Returns the server, and a function that returns the status of a request."""
+        server = self.start(*command)
+        address = wait_until(lambda: re.search(r"running on http://(\S+) ", server.said()))[1]
+
+        def post(path):
+            with contextlib.closing(HTTPConnection(address, timeout=LONGEST)) as connection:
+                connection.request("POST", path)
+                return connection.getresponse().status
+        return server, post
 
     def rows(self, query, *values):
         return self.db.execute(query, values or None).fetchall()

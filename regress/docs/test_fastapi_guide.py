@@ -1,12 +1,9 @@
 """docs/guide/fastapi.md as printed, on the SQL edition. test_replicas.py runs its handles."""
-import re
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
-from http.client import HTTPConnection
 
 import pytest
 from docs.guide_project import CHORES, Project, blocks
-from program import LONGEST, wait_until
+from program import wait_until
 from sql_edition import INSTALLER
 from templates import new_database
 
@@ -26,15 +23,7 @@ def project_after_the_first_step(sql_server, tmp_path):
 
 
 def serve(project, app):
-    """Returns the server, and a function that returns the status of a request."""
-    server = project.start("uvicorn", app, "--host=127.0.0.1", "--port=0")
-    port = wait_until(lambda: re.search(r"running on http://127.0.0.1:(\d+) ", server.said()))[1]
-
-    def post(path):
-        with closing(HTTPConnection("127.0.0.1", int(port), timeout=LONGEST)) as connection:
-            connection.request("POST", path)
-            return connection.getresponse().status
-    return server, post
+    return project.serve("uvicorn", app, "--host=127.0.0.1", "--port=0")
 
 
 def test_a_busy_order_gets_409_and_a_deposed_request_stores_nothing(project):

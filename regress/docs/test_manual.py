@@ -16,12 +16,14 @@ AVOIDED = re.compile(r"\b(anew|mends?|dooms|bare calls?|lapse[sd]?|under way|hol
 # Examples that a test of their own runs: test_guides.py, client/test_client.py, client/test_cli.py,
 # client/go/test_go.py, test_readme.py, test_tutorial.py, test_testing_guide.py,
 # packages/test_container.py, test_schema_tools.py, test_sql_migrators.py, test_supabase.py,
-# test_troubleshooting.py, test_several_hosts.py, test_django_guide.py, test_fastapi_guide.py.
+# test_troubleshooting.py, test_several_hosts.py, test_django_guide.py, test_fastapi_guide.py,
+# test_node_frameworks.py.
 RUN_ELSEWHERE = {"cpp.md": {"cpp", "console"}, "cli.md": {"console"}, "go.md": {"go"},
                  "tutorial.md": {"python"}, "testing.md": {"js", "yaml"},
                  "schema-tools.md": {"python", "ruby", "yaml"}, "supabase.md": {"pgsql"},
                  "troubleshooting.md": {"pgsql"}, "production.md": {"go"},
-                 "django.md": {"python"}, "fastapi.md": {"python", "pgsql"}}
+                 "django.md": {"python"}, "fastapi.md": {"python", "pgsql"},
+                 "nestjs.md": {"diff", "ts", "pgsql"}, "fastify.md": {"diff", "ts", "pgsql"}}
 
 
 def each(pages):

@@ -1,10 +1,11 @@
-"""The handles of the Django guide under gunicorn, and those of the FastAPI guide under uvicorn.
+"""The handles of each framework's guide, in several replicas of its web server.
 
 Their tables are protected, so each row also shows that the hook has asserted the handle's key."""
 import signal
 
 import pytest
 from docs.guide_project import CHORES, Project, signal_group
+from docs.node_project import NODE_GUIDES, NodeProject
 from pgserver import USER
 from program import LONGEST, wait_until
 from templates import new_database
@@ -13,19 +14,25 @@ pytestmark = pytest.mark.newest
 
 SERVERS = {"django": ["gunicorn", "django.core.wsgi:get_wsgi_application()", "--preload",
                       "--bind=127.0.0.1:0"],
-           "fastapi": ["uvicorn", "main:app", "--host=127.0.0.1", "--port=0"]}
+           "fastapi": ["uvicorn", "main:app", "--host=127.0.0.1", "--port=0"],
+           "nestjs": ["main.js"], "fastify": ["main.js"]}
 
 
 @pytest.fixture(name="project", params=SERVERS)
-def project_with_a_tick_each_second(request, server, tmp_path):
-    with new_database(server) as name, Project(request.param, tmp_path, server, name) as project:
+def project_with_a_tick_each_second(request, server, tmp_path, tmp_path_factory):
+    guide = request.param
+    kind, where = (NodeProject, tmp_path_factory) if guide in NODE_GUIDES else (Project, tmp_path)
+    with new_database(server) as name, kind(guide, where, server, name) as project:
         project.db.execute(CHORES)
         for table in "sweep", "relay":
             project.db.execute(f"SELECT fence.fence_protect('{table}', 'shop', key => '{table}')")
-        project.follow_guide()
+        if guide in NODE_GUIDES:
+            project.edit(r"waitForLoss\(1000", "waitForLoss(100")
+        else:
+            project.follow_guide()
+            project.edit("timeout=1", "timeout=0.1")
         project.take_lease_from_environment()
-        project.edit('"5m"', '"1s"')
-        project.edit("timeout=1", "timeout=0.1")
+        project.edit(r"\b5m\b", "1s")
         yield project
 
 
@@ -58,7 +65,7 @@ def wait_for_tick(project, tick):
 
 def terminate(replica):
     replica.process.terminate()
-    assert replica.process.wait(LONGEST) in (0, -signal.SIGTERM)  # uvicorn raises it again
+    assert replica.process.wait(LONGEST) in (0, -signal.SIGTERM)  # uvicorn and Nest raise it again
 
 
 def test_the_other_replica_takes_over_and_no_tick_runs_twice(project):
@@ -81,6 +88,7 @@ def test_the_other_replica_takes_over_and_no_tick_runs_twice(project):
     assert project.rows("SELECT tick FROM sweep GROUP BY tick HAVING count(*) > 1") == []
 
 
+@pytest.mark.parametrize("project", ["django", "fastapi", "nestjs"], indirect=True)
 def test_missed_ticks_are_not_made_up(project):
     wait_for_work(project, first := start_replica(project))
     terminate(first)

@@ -1,0 +1,71 @@
+"""A Project in TypeScript. It is compiled once, so a test edits its copy of the JavaScript."""
+import functools
+import re
+import shutil
+
+from commands import succeed
+from docs.guide_project import PROJECTS, Project, blocks
+from node_modules import generate_prisma, newest_node
+from pgserver import TOP
+
+NODE_GUIDES = "nestjs", "fastify"
+
+
+def new_package(folder):
+    """Returns the Node that runs it."""
+    node = newest_node(shutil.copytree(PROJECTS / "node", folder, dirs_exist_ok=True))
+    # The layout that npm installs, because an ES module finds the types through package.json.
+    package = folder / "node_modules/fencedb"
+    built = package.resolve()
+    package.unlink()
+    (package / "client").mkdir(parents=True)
+    (package / "client/node").symlink_to(built)
+    shutil.copy(TOP / "package.json", package)
+    return node
+
+
+def compile_package(node, folder):
+    succeed(node, folder / "node_modules/typescript/bin/tsc", "--project", folder)
+
+
+def apply_diff(folder, diff):
+    heading, *lines = diff.splitlines()
+    path = folder / heading.removeprefix(" // ")
+    old, new = ("".join(f"{line[1:]}\n" for line in lines if not line.startswith(other))
+                for other in "+-")
+    before, after = path.read_text().split(old)
+    path.write_text(before + new + after)
+
+
+@functools.cache
+def compiled(guide, folder):
+    node = new_package(folder)
+    shutil.copytree(PROJECTS / guide, folder, dirs_exist_ok=True)
+    for diff in blocks(guide, "diff"):
+        apply_diff(folder, diff)
+    for block in blocks(guide, "ts"):
+        name, continued = re.match(r"// (\S+\.ts)(, continued)?\n", block).groups()
+        with (folder / name).open("a" if continued else "x") as file:
+            file.write(block)
+    for schema in folder.glob("*.prisma"):
+        generate_prisma(node, schema)
+    compile_package(node, folder)
+    return node, folder
+
+
+class NodeProject(Project):
+    sources = "*.js"
+
+    def __init__(self, guide, tmp_path_factory, server, database):
+        node, original = compiled(guide, tmp_path_factory.getbasetemp() / guide)
+        super().__init__(guide, tmp_path_factory.mktemp("project"), server, database, original)
+        self.interpreter = node, "--test-reporter=tap"
+
+    def remove_hook(self):
+        self.edit(r"followOwner\(", "(")
+        if self.guide == "nestjs":
+            self.edit(r"return prismaExtension\(this\);", "")
+
+    def take_lease_from_environment(self):
+        self.edit(r"(new Session\(.*?Client\(.*?\))(?:, \{(.*)\})?\);",
+                  r"\1, { lease: process.env.LEASE, \2});")

@@ -1,0 +1,7 @@
+import { Injectable } from '@nestjs/common';
+import { prices } from './prices.js';
+
+@Injectable()
+export class PricesService {
+  quote(orderId: number) { return prices.quote(orderId); }
+}

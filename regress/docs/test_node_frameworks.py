@@ -1,0 +1,139 @@
+"""docs/guide/nestjs.md and fastify.md as printed, in strict TypeScript, on the SQL edition.
+
+test_replicas.py runs their handles."""
+import re
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+import transcript
+from docs.guide_project import CHORES, blocks
+from docs.node_project import NODE_GUIDES, NodeProject, compile_package, new_package
+from program import LONGEST, wait_until
+from sql_edition import INSTALLER
+from templates import new_database
+
+pytestmark = pytest.mark.newest
+
+EACH_GUIDE = pytest.mark.parametrize("guide", NODE_GUIDES)
+WITH_PRISMA = pytest.mark.parametrize("guide", ["nestjs"])
+IMPORTS = {"pg": "pg from 'pg'",
+           "Kysely": "{ Kysely, PostgresDialect } from 'kysely'",
+           "Knex": "knex from 'knex'",
+           "TypeORM": "{ DataSource } from 'typeorm'",
+           "Sequelize": "{ Sequelize } from 'sequelize'",
+           "MikroORM": "{ MikroORM } from '@mikro-orm/postgresql'"}
+
+
+@pytest.fixture(name="project")
+def project_after_the_first_step(guide, sql_server, tmp_path_factory):
+    with new_database(sql_server) as name:
+        with NodeProject(guide, tmp_path_factory, sql_server, name) as project:
+            project.db.execute(f"SET ROLE {INSTALLER}; {CHORES};"
+                               " CREATE TABLE invoice(order_id int PRIMARY KEY, cents int)")
+            yield project
+
+
+def invoices(project):
+    return [order for order, in project.rows("SELECT order_id FROM invoice ORDER BY 1")]
+
+
+@EACH_GUIDE
+def test_a_leader_and_a_job_take_at_most_ten_new_or_changed_lines(guide):
+    diffs = "".join(blocks(guide, "diff"))
+
+    assert ".leader(" in diffs and ".every(" in diffs
+    assert len(re.findall(r"^\+", diffs, re.M)) <= 10
+
+
+def test_the_line_for_each_library_compiles_without_a_cast(tmp_path):
+    page = (transcript.TOP / "docs/guide/current-owner.md").read_text(encoding="utf-8")
+    lines = dict(re.findall(r"^\| (\w+) \| `(.*followOwner.*)` \|$", page, re.M))
+    assert list(lines) == list(IMPORTS)
+    assert not re.search(r"\b(as|any)\b", str(lines))
+    (tmp_path / "lines.ts").write_text(";\n".join([
+        "import { followOwner } from 'fencedb'", "declare const entities: string[]",
+        *(f"import {names}" for names in IMPORTS.values()), *lines.values()]))
+
+    compile_package(new_package(tmp_path), tmp_path)
+
+
+@EACH_GUIDE
+def test_a_busy_order_gets_409_and_a_deposed_request_stores_nothing(project):
+    _, post = project.serve("main.js")
+    with ThreadPoolExecutor() as threads:
+        first = threads.submit(post, "/orders/1/settle")
+        pid = project.wait_for_quote()
+        assert post("/orders/1/settle") == 409
+        project.db.execute("SELECT fence.fence_depose('orders', 1)")
+        project.answer_quote(pid, 100)
+
+        assert (first.result(), invoices(project)) == (503, [])
+
+
+@EACH_GUIDE
+@pytest.mark.expects_in_log("not_asserted")
+def test_what_escapes_the_hook_is_reported_and_then_refused(project):
+    warn, refuse = blocks(project.guide, "pgsql")
+    project.db.execute(warn)
+    project.run("contexts.js")
+    assert invoices(project) == [1, 2, 3, 4]
+    assert project.rows("SELECT FROM fence.fence_protected_settings WHERE warned_at IS NOT NULL")
+
+    project.db.execute(f"DELETE FROM invoice; {refuse}")
+    assert "not_asserted" in project.run("contexts.js")
+    assert invoices(project) == [1, 2]
+
+
+@EACH_GUIDE
+@pytest.mark.parametrize("hooked", [True, False])
+def test_the_unit_test_passes_only_with_the_hook(project, hooked):
+    if not hooked:
+        project.remove_hook()
+
+    said = project.run("orders.test.js", status=0 if hooked else 1)
+
+    assert ("# pass 2\n" if hooked else "# pass 1\n") in said
+    assert invoices(project) == ([1] if hooked else [1, 2])
+    assert project.rows("TABLE sweep") == []
+
+
+@WITH_PRISMA
+@pytest.mark.parametrize("returned", [True, False])
+def test_the_service_keeps_batches_apart_only_if_it_returns_the_extended_client(project, returned):
+    if not returned:
+        project.edit("return prismaExtension", "prismaExtension")
+
+    project.run("batches.js")
+
+    assert invoices(project) == ([1] if returned else [1, 2])
+
+
+@WITH_PRISMA
+@pytest.mark.parametrize("pause, hooked, stored", [
+    ("between_queries", True, [1]), ("in_transaction", True, []),
+    ("in_transaction", False, [1, 2])])
+@pytest.mark.expects_in_log("fence terminated process")
+def test_a_replica_that_was_frozen_in_a_job_stores_nothing_more(project, pause, hooked, stored):
+    """No table is protected. The job writes invoice 1, is frozen, and writes invoice 2."""
+    def rows_of(replica, table):
+        return len(project.rows(f"SELECT FROM {table} WHERE replica = %s", replica.process.pid))
+
+    project.take_lease_from_environment()
+    project.edit(r"waitForLoss\(1000", "waitForLoss(100")
+    if not hooked:
+        project.remove_hook()
+    first = project.start("main.js", LEASE="3s", PAUSE=pause)
+    pid = project.wait_for_quote()
+    first.freeze()
+    second = project.start("main.js", LEASE="1h")
+    wait_until(lambda: rows_of(second, "sweep") and rows_of(second, "relay"), 2 * LONGEST)
+    relayed = rows_of(first, "relay")
+
+    first.thaw()
+    project.answer_quote(pid, 100)
+    first.wait_until_it_says("the run has ended")
+
+    assert invoices(project) == stored
+    assert not hooked or rows_of(first, "relay") == relayed
+    second.process.terminate()
+    wait_until(lambda: rows_of(first, "relay") > relayed)  # it has not crashed, and leads again
