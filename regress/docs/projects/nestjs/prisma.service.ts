@@ -13,7 +13,6 @@ export class PrismaService extends PrismaClient {
   }
 
   async onModuleInit() { await this.$connect(); }
-  async onModuleDestroy() { await this.$disconnect(); }
 
   addInBatch(orderId: number) {
     return this.$transaction([this.invoice.create({ data: { orderId, cents: 0 } })]);
