@@ -28,6 +28,7 @@ class Guard:
     def __init__(self, db: Any, require_owner: bool) -> None:
         self.db, self.require_owner = db, require_owner
         self.assertions: dict[Ownership, Assertion] = {}  # of the open transaction
+        self.failed_under_owner = False  # perhaps by an assertion, which is then not listed
         self.calls = 0  # guarded calls that are under way, which can be nested
         self.running = 0  # those of them that have reached the application's own statement
         self.commits = self.rollbacks = 0  # that the application has asked for in guarded calls
@@ -38,9 +39,13 @@ class Guard:
     def lacks_owner(self) -> bool:
         return self.require_owner and not scopes.get()
 
+    def has_owned_transaction(self) -> bool:
+        return bool(self.assertions) or self.failed_under_owner
+
     def is_needed(self) -> bool:
         """Otherwise a call goes straight to the driver."""
-        return bool(self.assertions or self.calls or self.blocks() or self.lacks_owner())
+        return self.has_owned_transaction() or bool(self.calls or self.blocks()
+                                                    or self.lacks_owner())
 
     def classify(self, query: Any) -> Control:
         return classify(query, self.db)

@@ -78,6 +78,9 @@ class GuardedCall:
 
     async def before(self) -> None:
         guard, kind = self.guard, self.kind
+        if kind in (Kind.ROLLBACK, Kind.ROLLBACK_TO) or (guard.failed_under_owner
+                                                         and guard.status() == IDLE):
+            guard.failed_under_owner = False
         if self.is_mixed:
             self.kind = Kind.STATEMENT
             raise FenceError(MIXED)
@@ -135,7 +138,7 @@ class GuardedCall:
     async def before_commit(self) -> None:
         guard = self.guard
         await guard.settle()
-        if (status := guard.status()) == IDLE or not (self.blocks or guard.assertions):
+        if (status := guard.status()) == IDLE or not (self.blocks or guard.has_owned_transaction()):
             return
         if status == BROKEN:  # the with statements of psycopg would end without an error
             raise ConnectionLost("the connection of this transaction broke")
@@ -207,7 +210,9 @@ class GuardedCall:
         for one in self.assertions():
             one.note_error(error)
         if not self.began and self.kind is not Kind.COMMIT:
+            guard.failed_under_owner |= bool(self.blocks) and guard.status() == INERROR
             return
+        guard.failed_under_owner = False
         if sqlstate(driver_error(error)) in ("25001", "2D000") and hasattr(error, "add_note"):
             error.add_note(NEEDS_UNFENCED)
         try:

@@ -120,7 +120,7 @@ def commit(wrapper: Any, own: Own) -> Any:
 
 
 def roll_back(wrapper: Any, own: Own) -> None:
-    if wrapper.connection is None or not (guard := guard_of(wrapper)).assertions:
+    if wrapper.connection is None or not (guard := guard_of(wrapper)).has_owned_transaction():
         own()
         return
     try:
@@ -199,7 +199,7 @@ def hook(connection: Any, require_owner: bool) -> None:
         replace(type(wrapper), name, way, lambda one: str(one.alias))
     replace(type(wrapper.creation), "destroy_test_db", destroy_test_db,
             lambda one: str(one.connection.alias))
-    aliases[wrapper.alias] = require_owner
+    aliases[wrapper.alias] = aliases.get(wrapper.alias) or require_owner
 
 
 async def close_old_connections(awaits: bool) -> None:

@@ -86,18 +86,18 @@ class Hook:
         try:
             guarded(guard, query, own)
         finally:
-            if not guard.assertions and not guard.calls:
+            if not guard.has_owned_transaction() and not guard.calls:
                 self.guards.pop(id(guard.db), None)
 
     def end(self, control: Control | None, own: Callable[[Any], object], connection: Any) -> None:
         guard = self.guard_of(connection)
-        if control is COMMIT or control and guard.assertions:
+        if control is COMMIT or control and guard.has_owned_transaction():
             return self.call(guard, control, partial(own, connection))
         try:
             own(connection)
         finally:
             # A terminated connection may be busy, and the garbage collector has no greenlet.
-            if guard.assertions:
+            if guard.has_owned_transaction():
                 guard.wait = None
                 self.call(guard, ROLLBACK, lambda: None)
 
@@ -198,4 +198,4 @@ def hook(engine: Any, require_owner: bool) -> None:
         for name, control in TWO_PHASE.items():
             setattr(dialect, name, partial(found.two_phase, control, getattr(dialect, name)))
         dialect.initialize = unfenced()(dialect.initialize)
-    found.require_owner = require_owner
+    found.require_owner |= require_owner

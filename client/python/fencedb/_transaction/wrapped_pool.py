@@ -101,4 +101,4 @@ def hook(pool: Any, require_owner: bool) -> None:
         raise TypeError("this pool is wrapped for one owner; give follow_owner the original")
     if not hasattr(pool, "_fence_lender"):
         lend_through(pool, pool, None)
-    pool._fence_lender.require_owner = require_owner
+    pool._fence_lender.require_owner |= require_owner
