@@ -101,6 +101,7 @@ class Background {
     session.handles.delete(this);
     if (lease.granted) lease.drop();
     await Promise.allSettled([session.leases.get(lease)?.()]);
+    await new Promise(process.nextTick);  // the caller may exit, and a process warning takes a tick
   }
 }
 
@@ -164,7 +165,8 @@ const every = (session, names, { period, maxHold, work }) =>
     });
     if (!owner || now() >= end) {
       background.pauses.reset(lease);
-      await (owner ? session.releases.release(lease) : job.skip());
+      if (owner) await session.releases.release(lease);
+      else if (now() < end) await job.skip();
       return end;
     }
     const ended = new AbortController();

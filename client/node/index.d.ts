@@ -266,7 +266,7 @@ export function shardOf(key: Key, shards: number): number;
 export interface FollowOptions {
   /**
    * Makes a statement throw `Refused` if no owner is current, except in `unfenced`. Use it in a
-   * worker process, to find the calls that have lost their context.
+   * worker process, to find the calls that have lost their context. A later call cannot turn it off.
    * @defaultValue false
    */
   requireOwner?: boolean;

@@ -193,14 +193,15 @@ function hookClient(client, settings) {
   const hooked = clients.get(client);
   if (client.release && !hooked?.settings.pool) throw new SetupError(OF_PLAIN_POOL);
   if (!hooked) new HookedClient(client, settings);
-  else if (!hooked.settings.pool) hooked.settings = settings;
+  else if (!hooked.settings.pool && settings.requireOwner) hooked.settings = settings;
   return client;
 }
 
 /** @param {any} pool @param {Settings} given */
 function hookPool(pool, { requireOwner }) {
   requireSupport(pool.Client);
-  const settings = Object.assign(pools.get(pool) ?? { pool }, { requireOwner });
+  const settings = pools.get(pool) ?? { pool };
+  settings.requireOwner ||= requireOwner;
   if (pools.has(pool)) return pool;
   pools.set(pool, settings);
 

@@ -18,6 +18,7 @@ from ._lead import AGAIN, Terms
 from ._lease.campaign import acquire
 from ._lease.job import Calls, warn_of_overtaking
 from ._lease.session_state import SessionState
+from ._lease.states import Lease
 from ._lease.work_pause import NO_PAUSE, doubled_pause
 from ._logger import describe, log_event, summary, warn
 from ._owner import Owner
@@ -195,13 +196,13 @@ class Repeating(Background):
             answer = await self.campaign(ownership, end)
         except Contended:  # for the rest of the period
             return end
-        if answer.get("state") == "overtaken":
+        if answer.get("state") == "overtaken" and now() < end:
             warn_of_overtaking(self.name, tick, answer)
         if not answer["owned"]:
             self.terms.pause = NO_PAUSE
             return end
         ended: list[bool] = []
-        self.runtime.spawn(partial(self.watch, tick, end, lambda: ended))
+        self.runtime.spawn(partial(self.watch, ownership.lease, tick, end, lambda: ended))
         try:
             result = await self.terms.serve(ownership, self.owner,
                                             self.runtime.as_work(partial(self.call_work, tick)))
@@ -210,13 +211,14 @@ class Repeating(Background):
             wake(self.session.sleepers)
         return min(self.terms.pause[1], end) if result is AGAIN else end
 
-    async def watch(self, tick: int, end: float, has_ended: Callable[[], object]) -> None:
+    async def watch(self, lease: Lease, tick: int, end: float,
+                    has_ended: Callable[[], object]) -> None:
         began = now()
         while True:
             await self.sleep(end, has_ended)
             if has_ended():
                 return
-            warn("tick %s of %s has outlasted its period, and has run for %s s; the next tick waits"
-                 " for it, unless max_hold ends it", tick, describe(*self.name),
-                 f"{now() - began:.1f}")
+            lease.log(logging.WARNING, "overrun", "tick %s of %s has outlasted its period, and has"
+                      " run for %s s; the next tick waits for it, unless max_hold ends it", tick,
+                      describe(*self.name), f"{now() - began:.1f}")
             end += self.period * (1 + (now() - end) // self.period)

@@ -28,6 +28,7 @@ def follow_owner(target: Target, *, require_owner: bool = False) -> Target:
             thread; an engine of SQLAlchemy, with or without asyncio; or a pool of psycopg_pool.
         require_owner: True makes a statement raise `Refused` if no owner is current, except in
             `unfenced`. Use it in a worker process, to find the threads that have lost their owner.
+            A later call cannot turn it off.
 
     Raises:
         SetupError: for any other target, a driver other than psycopg 2 or 3 or asyncpg, or a

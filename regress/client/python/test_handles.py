@@ -123,8 +123,9 @@ async def test_refused_logins_never_end_a_handle(place, proxy, awaits, caplog):
     proxy.obey(refusal := "refuse 28P01 password authentication failed")
     session.leader("app", "a", as_work(terms.append, awaits)).start()
     session.every("app", "b", 1, as_work(lambda _, tick: ticks.append(tick), awaits)).start()
-    for words in "authentication failed", "refused for ten leases":
-        await until(lambda: words in caplog.text)
+    for seconds in 0, 5:  # at the start, and later for more than ten leases
+        end = time.monotonic() + seconds
+        await until(lambda: "authentication failed" in caplog.text and time.monotonic() > end)
         terms.clear(), ticks.clear()
         proxy.obey("admit")
         await until(lambda: terms and ticks)
@@ -132,6 +133,7 @@ async def test_refused_logins_never_end_a_handle(place, proxy, awaits, caplog):
         proxy.obey("cut")
     proxy.obey("admit")
     await do(session.close())
+    assert "giving up" not in caplog.text
 
 
 @only("postgresql")

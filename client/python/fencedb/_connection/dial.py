@@ -10,8 +10,8 @@ from .._runtime import GiveUp, Runtime, never
 from .._timing import LONGEST_CONNECT_PAUSE, connect_pause, refusal_limit
 from .connect_calls import SQLITE, ConnectCalls
 from .connection import Connection
-from .transient_errors import (connection_lost, is_disconnect, is_locked, is_of_database,
-                               is_transient)
+from .transient_errors import (GIVING_UP, connection_lost, is_disconnect, is_locked,
+                               is_of_database, is_transient)
 
 SET_TIMEOUT = "to pass a silent host sooner, set connect_timeout=2"
 
@@ -133,7 +133,6 @@ class Dialer:
             first, last, error = refusals
             if last - max(first, since) >= self.refusal_limit:
                 ending = repeated(error)
-                ending.args = (f"{error}; giving up, because logins have been refused for ten"
-                               " leases",)
+                ending.args = (f"{error}{GIVING_UP}",)
                 return ending
         return None

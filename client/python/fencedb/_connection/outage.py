@@ -8,7 +8,7 @@ import threading
 from .._clock import now
 from .._logger import log_event
 from .._timing import next_reminder
-from .transient_errors import code_of, one_line
+from .transient_errors import GIVING_UP, code_of, one_line
 
 MOST_KINDS = 32  # of errors that one outage logs at once
 
@@ -28,7 +28,7 @@ class Outage:
         self.failover_told_until = 0.0  # the end of the wait after a failover, if that was logged
 
     def failed(self, source: object, error: Exception) -> None:
-        code, text = code_of(error), one_line(error)
+        code, text = code_of(error), one_line(error).removesuffix(GIVING_UP)  # a handle goes on
         kind = code or re.sub(r"\d", "", text)
         with self.lock:
             self.failing.add(source)

@@ -25,6 +25,7 @@ REFUSED_LOGIN = re.compile(
     # libpq's own
     "|no password supplied|server certificate|certificate (verify failed|file)|SSL was required"
     r"|alert (.*certificate|unknown ca)|channel binding|invalid (\w+ value|port number)")
+GIVING_UP = "; giving up, because logins have been refused for ten leases"
 PASSWORD = re.compile(r"(?<=://)([^\s:/@]*:)\S*(?=@)|(password ?= ?)(?:'(?:\\.|[^'])*'|[^\s&]+)")
 
 

@@ -210,7 +210,7 @@ test('a lost owner may still send BEGIN, SET and ROLLBACK, but no listener write
 });
 
 test("Fence's own connections, wrap and the logger have no current owner", async (t) => {
-  const pool = followOwner(new pg.Pool(), { requireOwner: true });
+  const pool = followOwner(followOwner(new pg.Pool(), { requireOwner: true }));
   const keys = session(t, { logger }, () => pool.connect());
   t.after(() => pool.end());
   await assert.rejects(pool.query(insert(1)), /no owner is current/);
