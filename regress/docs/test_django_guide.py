@@ -126,7 +126,7 @@ def test_a_thread_escapes_the_hook_and_is_reported_and_then_refused(project):
 def test_the_unit_test_passes_and_its_database_is_dropped(project):
     project.follow_guide()
 
-    assert "Ran 2 tests" in project.run("django", "test", user=INSTALLER)
+    assert "Ran 3 tests" in project.run("django", "test", user=INSTALLER)
     assert not project.rows("SELECT 1 FROM pg_database WHERE datname = %s",
                             f"test_{project.database}")
 
