@@ -3,6 +3,7 @@ package fencedb // Releases and resignations, and their repetition.
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 )
 
@@ -51,10 +52,18 @@ type queuedRelease struct {
 	send  func() error
 	owner *Owner                // nil if the campaign has returned none
 	last  atomic.Pointer[error] // of the last attempt that is to be repeated
+
+	sending sync.Mutex // or one attempt's claim could follow another's release
+	over    bool
 }
 
 // try returns whether it must be sent again.
 func (r *queuedRelease) try(s *Session) (again bool, err error) {
+	r.sending.Lock()
+	defer r.sending.Unlock()
+	if r.over {
+		return false, nil
+	}
 	err = r.send()
 	held := r.owner != nil && !errors.Is(err, ErrRefused) && r.owner.renewal.Load().elapsed() < s.lease
 	switch {
@@ -67,7 +76,7 @@ func (r *queuedRelease) try(s *Session) (again bool, err error) {
 	default:
 		s.withdraw(r)
 	}
-	if r.owner == nil {
+	if r.over = true; r.owner == nil {
 		return false, err
 	} else if err == nil || errors.Is(err, ErrRefused) {
 		r.owner.logReleased()
@@ -78,13 +87,28 @@ func (r *queuedRelease) try(s *Session) (again bool, err error) {
 	return false, err
 }
 
+func (s *Session) queuedReleases() []*queuedRelease {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.releases
+}
+
+// flushReleases makes a last attempt for Close, because the database may be back by now.
+func (s *Session) flushReleases() {
+	_, _ = timed(s.ctx, releaseDeadline, nil, func(ctx context.Context) (any, error) {
+		for _, r := range s.queuedReleases() {
+			if _, err := r.try(s); isBroken(err) || ctx.Err() != nil {
+				break
+			}
+		}
+		return nil, nil
+	})
+}
+
 // abandonReleases does not leave its warnings to the background, because the process may exit as
 // soon as the session has closed.
 func (s *Session) abandonReleases() {
-	s.mu.Lock()
-	queued := s.releases
-	s.mu.Unlock()
-	for _, r := range queued {
+	for _, r := range s.queuedReleases() {
 		if r.owner != nil && !isClosed(r.owner.answered) {
 			r.owner.logNotReleased(*r.last.Load())
 		}

@@ -154,6 +154,9 @@ func (s *Session) Close() (err error) {
 			err = failed
 		}
 	}
+	if err == nil { // otherwise an attempt has only just failed
+		s.flushReleases()
+	}
 	s.stop()
 	s.abandonReleases()
 	<-s.stopped

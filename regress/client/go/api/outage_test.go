@@ -297,6 +297,24 @@ func TestAReleaseIsLoggedWhenItIsAnsweredOrGivenUp(t *testing.T) {
 		log.count("epoch 2: no connection to the database: no; token")}, []int{1, 1, 1})
 }
 
+func TestCloseConnectsForAPendingRelease(t *testing.T) {
+	var fails atomic.Bool
+	s, log := behind(t, func(context.Context) error {
+		if fails.Load() {
+			return errors.New("no token")
+		}
+		return nil
+	})
+	s.is(s.Lead(ctx, "scene", s.key, func(context.Context, *fencedb.Owner) error {
+		fails.Store(true)
+		s.db.SetMaxIdleConns(0)
+		return nil
+	}), nil)
+	fails.Store(false)
+	s.is(s.Close(), nil)
+	s.until(func() bool { return log.count("event released") == 1 }) // Close waits only 2 s
+}
+
 func TestANilLoggerIsRefused(t *testing.T) {
 	for _, logger := range []fencedb.EventLogger{nil, (*events)(nil)} {
 		s := open(t)
