@@ -55,6 +55,22 @@ func (s *Session) isLockedOut() bool {
 	return s.route.refused != nil && s.route.refused.elapsed() >= refusalLimit(s.lease)
 }
 
+// noteLoginOfWork takes the result of a pool that may not be the session's. Its logins can be
+// refused while the session's own connections last, so the route would never notice.
+func (s *Session) noteLoginOfWork(err error) {
+	if at := now(); errors.Is(err, errRefusedLogin) {
+		s.workRefused.CompareAndSwap(nil, &at)
+	} else {
+		s.workRefused.Store(nil)
+	}
+}
+
+// isWorkLockedOut is isLockedOut for that pool, and for work that has ended with err.
+func (s *Session) isWorkLockedOut(err error) bool {
+	since := s.workRefused.Load()
+	return errors.Is(err, errRefusedLogin) && since != nil && since.elapsed() >= refusalLimit(s.lease)
+}
+
 // reach returns nil at once unless the route is down. Then it waits for the next attempt's result.
 func (s *Session) reach(ctx context.Context, lost <-chan struct{}) error {
 	r := &s.route

@@ -46,7 +46,9 @@ func (f *Fleet) run(first roster, err error) {
 	}
 	close(f.resigned)
 	if f.running.Wait(); f.err == nil {
-		f.err = f.stuck
+		f.mu.Lock() // work may outlast its drain
+		f.err = f.unfit
+		f.mu.Unlock()
 	}
 	f.session.mu.Lock()
 	delete(f.session.fleets, f)

@@ -69,6 +69,10 @@ func (sh *Shard) ended(cause any) {
 	delete(f.works, sh)
 	failed := cause != nil
 	f.failing[sh.number] = f.failing[sh.number].after(sh.Owner, failed, failed && !needsNoPause(err))
+	if f.session.isWorkLockedOut(err) && f.ctx.Err() == nil {
+		f.unfit = givingUp(err)
+		f.leave()
+	}
 	f.mu.Unlock()
 	if cause == nil {
 		return

@@ -32,7 +32,7 @@ type Fleet struct {
 	mu      sync.Mutex
 	held    map[int]*Shard      // also those that are stopping
 	works   map[*Shard]struct{} // whose work runs, even long after the drain
-	stuck   error               // see leaveIfStuck
+	unfit   error               // why it leaves, if its work is stuck or locked out
 	failing map[int]workPause
 	running sync.WaitGroup // counts held
 }

@@ -74,6 +74,8 @@ func (o *Owner) serve(ctx context.Context, work Work, retry bool,
 	if lost := o.isLost(); lost || err == nil || ctx.Err() != nil {
 		*pause = pause.after(o, false, false)
 		return lost, err
+	} else if s.isWorkLockedOut(err) {
+		return false, givingUp(err)
 	}
 	atOnce := (unchecked || needsNoPause(err)) && !isDiskFull(err)
 	if again = atOnce || retry || isDiskFull(err); again {

@@ -70,7 +70,7 @@ func (f *Fleet) leaveIfStuck(stalled *Shard) {
 	f.mu.Lock()
 	for other := range f.works {
 		if other.number == stalled.number && other != stalled && f.ctx.Err() == nil {
-			stuck, f.stuck = true, failure(ErrRefused, why, stalled, f.session.label)
+			stuck, f.unfit = true, failure(ErrRefused, why, stalled, f.session.label)
 			f.leave()
 		}
 	}

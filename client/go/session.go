@@ -48,6 +48,7 @@ type Session struct {
 	outage    outage
 
 	failoverWait failoverWait
+	workRefused  atomic.Pointer[instant] // see noteLoginOfWork
 
 	idleAreHidden atomic.Bool // see connection_pool.go
 

@@ -68,8 +68,9 @@ func (c *nativeCall[Tag, Row]) open(_, ctx context.Context) (none nativeTx[Tag, 
 	if isBroken(err) && c.readOnly != nil { // a *pgx.Conn has no other connection
 		return none, c.readOnly
 	} else if isLogin(err) {
-		return none, c.owner.name.session.notConnected(ctx, err)
-	} else if err != nil {
+		err = c.owner.name.session.notConnected(ctx, err)
+	}
+	if c.owner.name.session.noteLoginOfWork(err); err != nil {
 		return none, err
 	}
 	c.last = tx

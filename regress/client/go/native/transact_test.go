@@ -331,3 +331,33 @@ func TestTheWriterReachesTheServerButNoTracerInEveryMode(t *testing.T) {
 		s.equal(count(writer))(0)
 	}
 }
+
+func TestRefusedLoginsOfAnotherPoolEndALeaderAndAMember(t *testing.T) {
+	const lease = 600 * time.Millisecond
+	s := open(t, fencedb.WithLease(lease))
+	refused := s.newPool(func(config *pgx.ConnConfig) { config.Database = "missing" })
+	store := func(ctx context.Context, owner *fencedb.Owner) error {
+		return fencedb.Transact(ctx, owner, refused.Begin, s.insert)
+	}
+	limited, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	began := time.Now()
+	fleet, err := s.Join(limited, "locked_out", 1,
+		func(ctx context.Context, shard *fencedb.Shard) error { return store(ctx, shard.Owner) })
+	s.is(err, nil)
+	s.says(s.Lead(limited, "scene", s.key, store, fencedb.WithRetry()), "refused for ten leases")
+	s.equal(time.Since(began) >= 10*lease)(true)
+	s.says(fleet.Wait(), "refused for ten leases")
+
+	accepted := false // a login that is accepted starts the count again
+	s.is(s.Lead(limited, "scene", s.key, func(ctx context.Context, owner *fencedb.Owner) error {
+		if !accepted {
+			if err := fencedb.Transact(ctx, owner, s.pool.Begin, s.insert); err != nil {
+				return err
+			}
+			accepted = true
+			return store(ctx, owner)
+		}
+		return nil
+	}), nil)
+}
