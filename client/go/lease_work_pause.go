@@ -19,7 +19,7 @@ func (p workPause) after(o *Owner, failed, earned bool) workPause {
 		p = workPause{}
 	}
 	if earned {
-		p.intervals = min(max(2*p.intervals, 2), longestWorkPause)
+		p.intervals = nextWorkPause(p.intervals)
 		p.until = time.Now().Add(p.intervals * interval)
 	}
 	return p

@@ -36,6 +36,11 @@ func connectPause(previous time.Duration) time.Duration {
 	return min(max(2*previous, 50*time.Millisecond), time.Second)
 }
 
+// nextWorkPause does the same after work has failed. Both pauses are multiples of fleetInterval.
+func nextWorkPause(previous time.Duration) time.Duration {
+	return min(max(2*previous, 2), longestWorkPause)
+}
+
 // refusalLimit is how long a session outlasts logins that are all refused.
 func refusalLimit(lease time.Duration) time.Duration { return 10 * lease }
 

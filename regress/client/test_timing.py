@@ -8,7 +8,7 @@ import variant
 from client.python.either import fencedb
 from commands import succeed
 from go_programs import go
-from timing_vectors import BATCH, FIXED, FORMULAS, HANGING, LEASES, PAUSES, REMINDERS
+from timing_vectors import BATCH, FIXED, FORMULAS, HANGING, LEASES, PAUSES, REMINDERS, WORK_PAUSES
 
 # A name, its argument if it is a function, and its value. A series begins after 0. An argument is
 # in milliseconds, or it is a count, which is text here.
@@ -26,6 +26,13 @@ def camel(name):
 
 def typed(argument, duration):
     return argument if isinstance(argument, str) else duration.format(argument)
+
+
+def printed_by_go(numbers, folder):
+    source = (CLIENT / "go/timing.go").read_text().replace("package fencedb", "package main")
+    lines = "".join(f"println({number})\n" for number in numbers)
+    (folder / "main.go").write_text(f"{source}\nfunc main() {{\n{lines}}}")
+    return list(map(int, go("run", folder / "main.go").split()))
 
 
 # Each of these returns the size of a batch, and then the milliseconds of each timer.
@@ -46,10 +53,7 @@ def node(timers, _):
 def golang(timers, folder):
     values = [camel(name) + ("" if ms is None else f"({typed(ms, '{} * time.Millisecond')})")
               for name, ms in timers]
-    source = (CLIENT / "go/timing.go").read_text().replace("package fencedb", "package main")
-    lines = "".join(f"println({value}.Milliseconds())\n" for value in values)
-    (folder / "main.go").write_text(f"{source}\nfunc main() {{\nprintln(renewalBatch)\n{lines}}}")
-    return list(map(int, go("run", folder / "main.go").split()))
+    return printed_by_go(["renewalBatch", *(f"{one}.Milliseconds()" for one in values)], folder)
 
 
 def cpp(timers, folder):
@@ -73,3 +77,16 @@ def test_the_vectors(client, lacks, tmp_path):
 
     assert batch == BATCH
     assert dict(zip(expected, values)) == pytest.approx(expected)
+
+
+def test_the_pauses_after_failed_work(tmp_path):
+    """Each client counts failures in its own way. Here a fleet's interval is 1 ms."""
+    rule = importlib.import_module(f"{fencedb.__name__}._lease.work_pause")
+    pause, in_python = rule.NO_PAUSE, []
+    for _ in WORK_PAUSES:
+        pause = rule.doubled_pause(pause, 0.001)
+        in_python.append(pause[0])
+    _, *in_node = node([("work_pause", f"10, {n + 1}") for n in range(len(WORK_PAUSES))], tmp_path)
+    in_go = printed_by_go([f"nextWorkPause({one})" for one in [0, *WORK_PAUSES[:-1]]], tmp_path)
+
+    assert [in_python, in_node, in_go] == [WORK_PAUSES] * 3
