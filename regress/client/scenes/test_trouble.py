@@ -194,6 +194,10 @@ def test_a_wait_ends_at_its_limit_with_the_last_error_and_bad_input_at_once(stag
     assert [a.ask("acquire k 0"), a.ask("release k")] == ["1", "ok"]
     for order in "acquire {} -", "lead {}":
         assert "ZF010" in " ".join(wait_until(a.send(order.format("k" * 2000)).reply))
+    proxy("fail 42501 permission denied at forbidden")
+    for order in "acquire forbidden -", "lead forbidden":
+        assert re.search("denied|fence_grant_writer", " ".join(wait_until(a.send(order).reply)))
+    proxy("admit")
 
     wait = a.send("acquire held 8000")
     await_answer(stage, "a")
