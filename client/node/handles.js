@@ -184,8 +184,8 @@ async function warnOfOverrun(lease, tick, end, period, ended) {
   for (const began = now(); ; end += period * Math.floor(1 + (now() - end) / period)) {
     await pauseUntil(end, ended);
     if (ended.aborted) return;
-    lease.session.logger.warn('overrun', `has run tick ${tick} of ${lease} for`
-      + ` ${((now() - began) / 1000).toFixed(1)} s, so it has outlasted its period; the next tick`
+    lease.session.logger.warn('overrun', `still runs tick ${tick} of ${lease}, which began`
+      + ` ${((now() - began) / 1000).toFixed(1)} s ago and has outlasted its period; the next tick`
       + ' waits for it, unless maxHold ends it', { subject: lease });
   }
 }
