@@ -46,7 +46,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line("markers", "sampled: see README.md")
+    for mark in "sampled", "repeats":
+        config.addinivalue_line("markers", f"{mark}: see README.md")
 
 
 def matches(path: str, patterns: list[str]) -> bool:
@@ -112,6 +113,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     unchanged = {path for path in {item.path for item in slow}
                  if tests_unchanged_code(str(path.relative_to(TOP)), changed)}
     cut = {item.nodeid for item in slow if item.path in unchanged or repeats_a_scene(item)}
+    cut |= {item.nodeid for item in items if item.get_closest_marker("repeats")}
     if head := changes.git("rev-parse", "HEAD"):
         sampled = {item.nodeid for item in slow if item.get_closest_marker("sampled")} - cut
         others = {item.nodeid for item in slow} - sampled - cut

@@ -161,5 +161,5 @@ ENGINES = {"sqlalchemy": lambda: OnSqlalchemy(False, "psycopg"),
            "sqlalchemy_psycopg2": lambda: OnSqlalchemy(False, "psycopg2"),
            "sqlalchemy_async": lambda: OnSqlalchemy(True, "psycopg"),
            "sqlalchemy_asyncpg": lambda: OnSqlalchemy(True, "asyncpg")}
-HOOKED = {**POOLS, **ENGINES, "django": lambda: OnDjango("psycopg"),
-          "django_psycopg2": lambda: OnDjango("psycopg2")}
+DJANGO = {"django": lambda: OnDjango("psycopg"), "django_psycopg2": lambda: OnDjango("psycopg2")}
+HOOKED = {**POOLS, **ENGINES, **DJANGO}

@@ -6,9 +6,9 @@ import time
 
 import pytest
 from client.current_owner.stage import (CASES, EXPECTED_IN_LOG, NAMESPACE, SHORT_LEASE, Stage,
-                                        waits_for_a_lease)
+                                        combinations)
 from client.python.either import connector, do, fencedb, in_loop, inside
-from client.python.hooked import HOOKED
+from client.python.hooked import DJANGO, ENGINES, HOOKED, POOLS
 from places import ON_POSTGRESQL
 
 pytestmark = [pytest.mark.newest, pytest.mark.with_oldest, EXPECTED_IN_LOG]
@@ -129,15 +129,7 @@ class Player:
             await asyncio.sleep(0.05)
 
 
-def combinations():
-    """The editions take turns. A case that waits runs once for each framework."""
-    for row, (case, steps) in enumerate(CASES.items()):
-        for column, name in enumerate(HOOKED):
-            if not waits_for_a_lease(steps) or name in ("pool", "sqlalchemy_asyncpg", "django"):
-                yield case, name, ("postgresql", "sql")[(row + column) % 2]
-
-
-@pytest.mark.parametrize("case, framework, engine", list(combinations()))
+@pytest.mark.parametrize("case, framework, engine", list(combinations([POOLS, ENGINES, DJANGO])))
 @in_loop
 async def test_case(case, framework, place, database, request):
     application, stage = HOOKED[framework](), Stage(database)

@@ -6,8 +6,7 @@ import shutil
 from pathlib import Path
 
 import pytest
-from client.current_owner.stage import (CASES, EXPECTED_IN_LOG, SHORT_LEASE, Stage,
-                                        waits_for_a_lease)
+from client.current_owner.stage import CASES, EXPECTED_IN_LOG, SHORT_LEASE, Stage, combinations
 from client.python.applications import address
 from commands import run
 from node_modules import generate_prisma, newest_node
@@ -16,7 +15,8 @@ from program import Program
 
 pytestmark = [pytest.mark.newest, EXPECTED_IN_LOG]
 HERE = Path(__file__).parent
-LIBRARIES = "pg pg_pipeline prisma drizzle kysely knex typeorm sequelize mikro_orm".split()
+LIBRARIES = [("pg", "pg_pipeline", "drizzle", "kysely"), ("prisma",),
+             ("knex", "typeorm", "sequelize", "mikro_orm")]
 
 
 @pytest.fixture(name="node", scope="module")
@@ -36,15 +36,7 @@ def players_between_cases():
         player.kill()
 
 
-def combinations():
-    """The editions take turns. A case that waits runs on a pool, single clients and Prisma."""
-    for row, (case, steps) in enumerate(CASES.items()):
-        for column, name in enumerate(LIBRARIES):
-            if not waits_for_a_lease(steps) or name in ("pg", "knex", "prisma"):
-                yield case, name, ("postgresql", "sql")[(row + column) % 2]
-
-
-@pytest.mark.parametrize("case, library, engine", list(combinations()))
+@pytest.mark.parametrize("case, library, engine", list(combinations(LIBRARIES)))
 def test_case(case, library, place, database, node, idle_players, request):
     stage, where = Stage(database), address(place)
     proxy = "'trips'" in str(CASES[case]) and request.getfixturevalue("proxy")
