@@ -15,6 +15,9 @@ from stress.stress_evictions import HANDOVERS, WithoutEpoch
 from stress.stress_workloads import APPENDS, EDITS, LEVELS, RIVALS, SCHEMA, WRITTEN, Rewriter
 from workers import Crew, crash, end_session, freeze, kill
 
+# If a lease's row is unlocked just before its holder is looked up, the SQL edition's 01Z01 names
+# every paused batch renewer. HANDOVERS has some that are innocent.
+names_renewers = pytest.mark.expects_in_log("fence cannot evict process")
 evicts = pytest.mark.expects_in_log("fence terminated process")
 
 SECONDS = float(os.environ.get("STRESS_SECONDS", "30"))
@@ -57,11 +60,12 @@ class WorkersPooler(Pooler):
 def start_crew_without_grant(make_place, route, tmp_path):
     """All workers log in as one role, so no session is out of their reach."""
     with contextlib.ExitStack() as opened:
-        def stress(roles, faults, conf):
+        def stress(roles, faults, conf, may_warn=False):
             place = make_place(None, conf)
             server = place.server
             opened.enter_context(server.without_grant())
-            opened.callback(assert_no_01z01, server)
+            if not may_warn:
+                opened.callback(assert_no_01z01, server)
             if route == "direct":
                 return Crew(place, tmp_path, roles, faults)
             pooler = opened.enter_context(WorkersPooler(server, connections=60))
@@ -175,6 +179,7 @@ def test_claims_inside_transactions(stress, engine):
 
 @evicts
 @NOT_ON_SQLITE
+@names_renewers
 def test_no_innocent_session_is_terminated(stress, engine):
     roles, least = HANDOVERS, dict.fromkeys([
         "logged", *EVICTIONS, "an open claim beside one at a chosen epoch"], 1)
@@ -195,9 +200,10 @@ def test_claims_inside_transactions_without_the_grant(stress_without_grant, seco
 
 @evicts
 @routes("direct", "pooled")
+@names_renewers
 def test_no_innocent_session_is_terminated_without_the_grant(stress_without_grant, seconds):
-    assert_sound(stress_without_grant(HANDOVERS, None, HANDOVER_CONF), seconds, claims=0,
-                 Handover=50, logged=20, **dict.fromkeys(EVICTIONS, 1))
+    assert_sound(stress_without_grant(HANDOVERS, None, HANDOVER_CONF, may_warn=True), seconds,
+                 claims=0, Handover=50, logged=20, **dict.fromkeys(EVICTIONS, 1))
 
 
 @pytest.mark.mutations
