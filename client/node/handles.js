@@ -142,7 +142,7 @@ class Leader extends Handle {
   get isLeader() { return Boolean(this.#owner); }
   get epoch() { return this.#owner?.epoch ?? null; }
 
-  /** @param {(owner: any) => unknown} work */
+  /** @type {(work: (owner: any) => unknown) => Promise<any>} */
   async use(work) {
     const owner = this.#owner;
     if (!owner) throw new Refused(`this process is not the leader of ${this.#name}`);

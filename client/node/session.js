@@ -72,7 +72,7 @@ class Session {
     return new Leader(this.#state, namesOfHandle(namespace, key), work);
   }
 
-  /** @type {(namespace: string, key: Key, period: Duration, ...rest: any[]) => unknown} */
+  /** @type {(namespace: string, key: Key, period: Duration, ...rest: any[]) => any} */
   every(namespace, key, period, ...rest) {
     const [options, work] = check.optionsAndWork(rest, true);
     check.notGenerator(work);

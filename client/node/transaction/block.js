@@ -22,7 +22,7 @@ class Block {
   /** The clients whose open transaction began in it. @type {Set<import('./guard').Guard>} */
   begun = new Set();
 
-  /** @param {import('./of_application').Transactions} transactions @param {unknown} owner */
+  /** @param {import('./of_application').Transactions} transactions @param {any} owner */
   constructor(transactions, owner) {
     this.transactions = transactions;
     this.lease = transactions.lease;

@@ -153,6 +153,8 @@ test('ROLLBACK and BEGIN in a job are an error, and leave its tick open', async 
 
 test('a transaction that is evicted behind PgBouncer raises the loss', async (t) => {
   const address = { host: POOLER, port: 6432 }, pool = poolOf(t, address);
+  // PgBouncer's error follows the server's, and may find the client back in its pool.
+  pool.on('error', () => {});
   const mine = session(t, {}, () => new Client(address));
   async function onClientOf(pool, work) {
     const db = await pool.connect();

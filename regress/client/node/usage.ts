@@ -5,15 +5,19 @@ import {
   Duration, Fleet, Owner, Session, SessionOptions, Shard, lead, load, shardOf, sqlEdition,
 } from '../../../client/node';
 // Beside index.d.ts, index.js cannot be imported, so these are the modules that it exports from.
+import current = require('../../../client/node/current');
 import errors = require('../../../client/node/errors');
 import extension = require('../../../client/node/extension');
+import follow = require('../../../client/node/follow');
 import hash = require('../../../client/node/fleet/hash');
 import leader = require('../../../client/node/lead');
 import owner = require('../../../client/node/owner');
 import session = require('../../../client/node/session');
+import prisma = require('../../../client/node/transaction/hook_prisma');
 
 export const api: typeof import('../../../client/node') =
-  { ...errors, ...extension, ...hash, ...leader, ...owner, ...session };
+  { ...current, ...errors, ...extension, ...follow, ...hash, ...leader, ...owner, ...prisma,
+    ...session };
 
 export async function use(): Promise<bigint> {
   load(new Database('app.db'));
