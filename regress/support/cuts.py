@@ -1,6 +1,7 @@
 """The tests that `.ci/run` leaves to `make check-all`. See "Cuts" in ../README.md."""
 import collections
 import hashlib
+import os
 import re
 import shlex
 from fnmatch import fnmatch
@@ -39,6 +40,8 @@ SCENES_OF_ASYNCIO = ("test_stalls.py", "test_fleet_shards.py", "test_ownership.p
 MOST_UNSAMPLED, SAMPLE = 6, 3
 OLDER_RELEASE = re.compile("|".join(one.replace(".", "[._]") for one in release.VERSIONS[:-1]))
 NEVER_CUT = "conformance/test_conformance.py"
+SAME_EXTENSIONS = os.environ.get("FENCE_SAME_EXTENSIONS") == "yes"  # .ci/run decides that
+SUITES_OF_EXTENSIONS = [f"regress/{suite}/*" for suite in ("core", "matrix", "pg", "sqlite")]
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -61,6 +64,13 @@ def tests_unchanged_code(path: str, changed: Optional[set[str]]) -> bool:
     return any(matches(path, feature.tests) and not any(
         matches(one, feature.code) for one in changed
         if not matches(one, ["*/test_*.py", "*_test.cc"])) for feature in FEATURES)
+
+
+def tests_only_extensions(path: str) -> bool:
+    """Apart from its cases with the mark sql_edition, which ON_BOTH_EDITIONS adds."""
+    return matches(path, SUITES_OF_EXTENSIONS) and not re.search(
+        r'edition|SQL_EDITION|NOT_ON_SQLITE|sql_server|"sql"|fencedb|client/|node_modules',
+        (TOP / path).read_text())
 
 
 def repeats_a_scene(item: pytest.Item) -> bool:
@@ -114,6 +124,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
                  if tests_unchanged_code(str(path.relative_to(TOP)), changed)}
     cut = {item.nodeid for item in slow if item.path in unchanged or repeats_a_scene(item)}
     cut |= {item.nodeid for item in items if item.get_closest_marker("repeats")}
+    if SAME_EXTENSIONS:
+        same = {path for path in {item.path for item in slow}
+                if tests_only_extensions(str(path.relative_to(TOP)))}
+        cut |= {item.nodeid for item in slow
+                if item.path in same and not item.get_closest_marker("sql_edition")}
     if head := changes.git("rev-parse", "HEAD"):
         sampled = {item.nodeid for item in slow if item.get_closest_marker("sampled")} - cut
         others = {item.nodeid for item in slow} - sampled - cut

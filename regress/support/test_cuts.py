@@ -24,6 +24,12 @@ def test_a_feature_is_tested_if_its_code_has_changed(changed, left_out):
     assert [path for path in paths if cuts.tests_unchanged_code(path, changed)] == left_out
 
 
+def test_unchanged_extensions_cut_no_test_of_the_sql_edition_or_of_a_client():
+    names = ["pg/oplog/test_modes.py", "pg/admin/test_upgrade.py", "matrix/test_sql_edition.py",
+             "portable/test_move.py", "client/test_run.py", "stress/test_stress.py"]
+    assert [one for one in names if cuts.tests_only_extensions(f"regress/{one}")] == names[:1]
+
+
 def test_every_pattern_names_a_file():
     paths = sources.files(".py", ".cc", ".h", ".sql")
     patterns = [pattern for feature in cuts.FEATURES for pattern in feature.tests + feature.code]
