@@ -3,6 +3,7 @@
 The scenes of test_trouble.py have what all clients share."""
 import asyncio
 import functools
+import gc
 import json
 import logging
 import signal
@@ -296,7 +297,7 @@ def test_the_error_of_a_signal_handler_ends_a_wait(place, database, awaits, prox
         if held == "later":
             wait_until(lambda: len(line()) == 2)
             proxy.obey("hold fence_campaign")
-        wait_until(lambda: proxy.obey("unspent") or proxy.said().split()[-1] == "0")
+        wait_until(lambda: proxy.obey("unspent") == 0)
         signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
 
     def line():
@@ -306,6 +307,7 @@ def test_the_error_of_a_signal_handler_ends_a_wait(place, database, awaits, prox
     if held == "first":
         proxy.obey("hold fence_campaign")
     before = signal.signal(signal.SIGUSR1, time_limit)
+    gc.disable()  # Python drops the error of a handler that runs in an old connection's __del__
     try:
         with fencedb.Session(lambda: psycopg.connect(proxy.dsn), lease=300) as session:
             threading.Thread(target=interrupt, daemon=True).start()
@@ -313,6 +315,7 @@ def test_the_error_of_a_signal_handler_ends_a_wait(place, database, awaits, prox
                 session.acquire("bank", 7, wait=LONGEST)
             wait_until(lambda: line() == [("other",)])
     finally:
+        gc.enable()
         signal.signal(signal.SIGUSR1, before)
 
 
