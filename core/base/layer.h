@@ -164,6 +164,20 @@ enum class Layer {
   cache_scopes,        // PostgreSQL: and which scopes have effects outside
   cache_policy,        // PostgreSQL: and the policy
   cache_room,          // delegations are counted anew when the room of then may be used up
+
+  // fence_sweep keeps a key
+  sweep_acquired,         // whose epoch was claimed, and not released or deposed
+  sweep_handover_age,     // that was lately acquired, released or deposed
+  sweep_deletion_age,     // or deleted
+  sweep_lease_age,        // whose lease runs, or has ended lately
+  sweep_keeps_logs,       // that had an entry
+  sweep_keeps_values,     // that has a value
+  sweep_keeps_intervals,  // of a job with an interval
+  sweep_epoch_bound,      // whose epoch is above the time
+  sweep_unused,           // PostgreSQL: that an open transaction has asserted
+  sweep_renewer,          // PostgreSQL: or renewed with fence_renew_many
+  sweep_rechecks,         // PostgreSQL: that has changed before the sweep locked it
+  sweep_floor,            // and raises the floor to the epochs of the others
 };
 
 // static: a test build compiles anew only the files that name a layer which it leaves out.

@@ -27,6 +27,8 @@ constexpr std::string_view attempted_mark = "fence.attempted";
 constexpr std::string_view finished_mark = "fence.finished";
 // An epoch. Those after the last success, up to this one, were no attempts.
 constexpr std::string_view skipped_mark = "fence.skipped";
+// The latest step, on SQLite and from clients of 0.3.0.
+constexpr std::string_view step_mark = "fence.step";
 
 // read(name, FoundValue*) returns false if it has failed.
 template <typename Read>

@@ -14,8 +14,6 @@ namespace fence {
 
 namespace {
 
-constexpr std::string_view step_mark = "fence.step";
-
 bool is_given(int count, sqlite3_value** values, int argument) noexcept {
   return argument < count && sqlite3_value_type(values[argument]) != SQLITE_NULL;
 }
