@@ -12,10 +12,12 @@ LONGEST = 30  # seconds that anything is waited for
 
 def wait_until(condition, seconds=LONGEST):
     """What the condition gave when it held."""
-    deadline = time.monotonic() + seconds
+    began = time.monotonic()
     while not (result := condition()):
-        assert time.monotonic() < deadline, "it did not come to pass"
-        time.sleep(0.002)
+        waited = time.monotonic() - began
+        assert waited < seconds, "it did not come to pass"
+        # A query every 2 ms would take a core from the processes that it waits for.
+        time.sleep(min(0.002 + waited / 10, 0.025))
     return result
 
 
