@@ -92,7 +92,7 @@ void Arguments::parse(int count, char** words) {
     options.push_back(
         {flag.name, takes_value ? required_argument : no_argument, nullptr, flag.letter});
   }
-  // These abbreviations were released before --tick, --timeline, --since and --max-stall existed.
+  // These abbreviations were released before --tick, --timeline, --max-stall, --since and --jobs.
   for (const char* abbreviation : {"t", "ti", "tim", "time"}) {
     options.push_back({abbreviation, required_argument, nullptr, 't'});
   }
@@ -100,6 +100,7 @@ void Arguments::parse(int count, char** words) {
     options.push_back({abbreviation, required_argument, nullptr, 'H'});
   }
   options.push_back({"s", required_argument, nullptr, 'S'});
+  options.push_back({"j", no_argument, nullptr, 'j'});
   options.emplace_back();
   char** const dashes = std::find(words, words + count, std::string_view("--"));
   const size_t literal = std::max<ptrdiff_t>(words + count - dashes - 1, 0);

@@ -13,6 +13,8 @@ namespace fence::cli {
 
 // A day: the longest lease, wait or timeout.
 constexpr int64_t most_ms = 86'400'000;
+// Ten years: how far an option can look back.
+constexpr std::chrono::hours longest_age{3660 * 24};
 
 // What a duration without a unit means. `fence run` refuses one: `--lease 30` reads as seconds.
 enum class Bare { milliseconds, refused };

@@ -16,8 +16,11 @@ const std::vector<Command> commands = {
      "does not count if COMMAND fails, or exits after a signal was forwarded to it. With "
      "--max-stall and --progress-file, COMMAND shows progress by creating the file or changing its "
      "modification time, as touch does. If it stalls, renewals stop and ownership is lost."},
-    {"status", "[NAMESPACE] [KEY]", "n", status, "show each key's owner, lease and log length",
-     "Also shows each owner's label, how long it has held the key, the campaigns that wait, the "
+    {"status", "[NAMESPACE] [KEY]", "nA", status, "show leases, jobs, fleets and owners",
+     "Prints the running leases, the campaigns that wait, the jobs and the fleets, then the keys "
+     "that have an owner, and a count of the others for each namespace. Jobs and keys stop at 100 "
+     "rows unless --limit is given. With --all, --json or a KEY, it lists every matching key. "
+     "Also shows each owner's label, how long it has held the key, the length of its log, the "
      "engine, the versions and whether fencing is available. Times are measured by the database's "
      "clock. Writers are shown as fingerprints. NAMESPACE/KEY in one word works too. "
      "In a shard space, it adds each key's shard and the address of that shard's owner. "
@@ -75,6 +78,13 @@ const std::vector<Command> commands = {
      "The owner's later writes are refused, and the first waiter can take the key at once. With "
      "EPOCH, does nothing unless that is the key's epoch, so a successor is never deposed by "
      "mistake. Exits with status 1 if it deposed no owner. It needs no FENCE_WRITER."},
+    {"sweep", "NAMESPACE", "oJ", sweep, "remove old keys that hold no data",
+     "Removes the keys that were last acquired, released or deposed at least --older-than ago, and "
+     "prints their number. A key stays if it has values or a log, if its lease ended less than "
+     "that long ago, or if a transaction uses it. An owner without a lease loses its key at that "
+     "age, and new keys need an epoch above those of the removed ones. This cannot be undone, so "
+     "first read \"Sweeping old keys\" in the manual. It commits after every 250 keys, and is safe "
+     "to interrupt and to run again."},
     {"adopt", "", "y", adopt, "allow writes in a restored or copied database",
      "Use it only when the original database is permanently out of service, and confirm that with "
      "--yes. Otherwise each key would have an owner in both databases. Afterwards, each key must "
@@ -100,6 +110,7 @@ const std::vector<Flag> flags = {
     {"json", 'j', "", "print JSON, with epochs and idx as decimal strings"},
     {"timeout", 't', "TIME", "statement timeout (default: 30s; verify: 24h)"},
     {"limit", 'n', "N", "rows per table (default: all; history 50, tail 10, top 8)"},
+    {"all", 'A', "", "list every key and job, also keys without an owner"},
     {"since", 'a', "TIME", "only the last TIME"},
     {"timeline", 'g', "", "draw a lane for each label"},
     {"follow", 'f', "", "keep printing new entries"},
@@ -117,6 +128,8 @@ const std::vector<Flag> flags = {
     {"max-stall", 'M', "TIME", "stop renewing after TIME without progress; at least --lease"},
     {"progress-file", 'P', "PATH", "the file that the command touches to show progress"},
     {"label", 'L', "TEXT", "name shown by status and to waiters (default: HOST:PID)"},
+    {"older-than", 'o', "TIME", "the least age of a key to remove, such as 1d (required)"},
+    {"jobs", 'J', "", "also remove jobs with ticks, which can then run again"},
     {"yes", 'y', "", "confirm that the original database is out of service"},
     {"edition", 'e', "NAME", "extension, or sql for managed PostgreSQL (default: extension)"},
     {"help", 'h', "", "show help for a command"},

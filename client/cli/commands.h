@@ -55,6 +55,8 @@ Exit drain(const Arguments& arguments);
 Exit evict(const Arguments& arguments);
 Exit depose(const Arguments& arguments);
 Exit adopt(const Arguments& arguments);
+// sweep.cc
+Exit sweep(const Arguments& arguments);
 // install.cc
 Exit install(const Arguments& arguments);
 // run.cc. Returns the status of the command, which need not be an enumerator.

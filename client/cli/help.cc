@@ -12,7 +12,8 @@ constexpr const char* purpose =
 
 constexpr const char* time_text =
     "TIME is one or more numbers, each followed by ms, s, m, h or d, as in 1h30m or 1.5s. A bare "
-    "number means milliseconds, but --since and the options that are specific to run need a unit.";
+    "number means milliseconds, but --since, --older-than and the options that are specific to "
+    "run need a unit.";
 
 constexpr const char* shells = "bash zsh fish";
 
@@ -174,6 +175,8 @@ Exit manual(const Arguments& /*arguments*/) {
         roff_item("fence top --url postgresql://db1/orders", "monitor a PostgreSQL database") +
         roff_item("fence history workers --timeline --since 1h", "draw the last hour of a fleet") +
         roff_item("fence depose cron backup 7", "force a handover if the key is still at epoch 7") +
+        roff_item("fence sweep wallets --older-than 1d",
+                  "remove keys that were not taken for a day") +
         roff_item("fence tail jobs report --follow --url sqlite:jobs.db",
                   "follow one log in a SQLite file") +
         ".SH SEE ALSO\npsql(1), sqlite3(1)\n");

@@ -35,19 +35,9 @@ std::string end_in_ms(const Database& database) {
 }
 
 std::optional<int64_t> period_ms(const Arguments& arguments) {
-  const std::optional<Duration> period = arguments.duration(
-      "since", std::chrono::seconds(1), Bare::refused, std::chrono::hours(3660 * 24));
+  const std::optional<Duration> period =
+      arguments.duration("since", std::chrono::seconds(1), Bare::refused, longest_age);
   return period ? std::optional<int64_t>(period->count()) : std::nullopt;
-}
-
-// A single operand is NAMESPACE/KEY if it matches one key, and is not that key's namespace.
-bool names_one_key(const Views& views, const std::vector<std::string>& operands) {
-  if (operands.size() != 1 || operands[0].find('/') == std::string::npos) {
-    return operands.size() == 2;
-  }
-  const Section keys = views.select("keys", "namespace", "oplog_status", by_key, "", 1);
-  return keys.result.rows.size() == 1 && !keys.has_more &&
-         keys.result.value().text() != operands[0];
 }
 
 // Oldest first. for_text: by their ends, and with the further columns end_ms and free_ms.
@@ -115,6 +105,12 @@ Value next_cell(const Named& row) {
              : row["next_label"];
 }
 
+bool finished_job(const Views& views, const Value& epoch) {
+  const Section success =
+      views.select("success", "epoch", "fenced_values", by_key, "AND name = 'fence.finished'", 1);
+  return success.result.value().text() == epoch.text();
+}
+
 // The last line for one key, unless a row of the history already tells how it stands. Without it,
 // the owner before a clean stop or a fast crash loop would seem to be the last one.
 std::optional<Values> present_of(const Views& views, bool shows_rows) {
@@ -124,23 +120,26 @@ std::optional<Values> present_of(const Views& views, bool shows_rows) {
     const Values& row = owner.result.rows[0];
     return Values{"now", row[0], row[1], duration_cell(row[2])};
   }
-  const Section record = views.select(
-      "record",
-      "epoch, CASE WHEN deleted THEN 'deleted' WHEN writer IS NULL THEN 'given up, not recorded'"
-      " ELSE 'held without a lease' END",
-      "oplog_status", by_key, "AND epoch IS NOT NULL", 1);
+  const Section record =
+      views.select("record",
+                   "epoch, CASE WHEN deleted THEN 'deleted' WHEN writer IS NULL THEN 'released'"
+                   " ELSE 'held without a lease' END",
+                   "oplog_status", by_key, "AND epoch IS NOT NULL", 1);
   if (record.result.rows.empty()) {
     return std::nullopt;
   }
+  const Value& epoch = record.result.rows[0][0];
+  const Value& state = record.result.rows[0][1];
   const Section last = views.select("last", "epoch, label, held_ms", history_rows(views.database()),
                                     by_key, "ORDER BY seq DESC NULLS FIRST", 1);
-  if (last.result.value().text() == record.result.value().text()) {
+  if (last.result.value().text() == epoch.text()) {
     const Values& row = last.result.rows.at(0);
     return shows_rows ? std::nullopt
                       : std::optional(Values{"now", row[0], row[1], duration_cell(row[2]),
                                              "earlier", "nobody yet"});
   }
-  return Values{"now", record.result.value(), Value(), Value(), record.result.rows[0][1]};
+  const bool done = state.text() == "released" && finished_job(views, epoch);
+  return Values{"now", epoch, Value(), Value(), done ? "done" : state};
 }
 
 Section as_table(const Section& history, const Views& views,
@@ -247,7 +246,7 @@ Exit history(const Arguments& arguments) {
     print(timeline_of(views, timeline));
     return Exit::done;
   }
-  const bool one_key = names_one_key(views, operands);
+  const bool one_key = views.names_one_key();
   const Section rows = latest_rows(views, period, one_key, !json);
   if (json) {
     return show({rows}, arguments);

@@ -21,18 +21,49 @@ Exit show_findings(const Section& findings, const Arguments& arguments) {
   return harmless ? Exit::done : Exit::found;
 }
 
+// What runs or waits: leases, campaigns, jobs and fleets.
+Report activity(const Views& views, const Arguments& arguments, int64_t most_jobs) {
+  Report report = {views.leases(), views.campaigns("namespace, key, position")};
+  for (const Report& more :
+       {job_sections(views, arguments, most_jobs), fleet_sections(views.database(), arguments)}) {
+    report.insert(report.end(), more.begin(), more.end());
+  }
+  return report;
+}
+
+// The keys come first, so that the rest is still on the screen at the end.
+Report full_listing(const Views& views, const Arguments& arguments) {
+  const Section keys = views.with_shards(views.keys());
+  Report report = activity(views, arguments, arguments.number("limit", INT64_MAX));
+  report.insert(report.begin(), {views.description(), keys});
+  return report;
+}
+
+// Released keys can be millions, so the database counts them.
+Report overview(const Views& views, const Arguments& arguments) {
+  const int64_t most = arguments.number("limit", 100);
+  Report report = activity(views, arguments, most);
+  report.insert(report.begin(), views.description());
+  report.push_back(views.with_shards(views.owned_keys(most)));
+  if (const Section others = views.ownerless_counts();
+      !others.result.rows.empty() || others.has_more) {
+    report.back().if_empty = "none with an owner";
+    report.push_back(others);
+  }
+  if (!arguments.has("limit")) {
+    for (Section& section : report) {
+      section.if_more += "; use --limit or --all";
+    }
+  }
+  return report;
+}
+
 }  // namespace
 
 Exit status(const Arguments& arguments) {
   const Views views(arguments);
-  Report report = {views.description(), views.keys_with_shards(), views.leases(),
-                   views.campaigns("namespace, key, position")};
-  // Last, or their keys would push them off the screen.
-  for (const Report& more :
-       {job_sections(views, arguments), fleet_sections(views.database(), arguments)}) {
-    report.insert(report.end(), more.begin(), more.end());
-  }
-  return show(report, arguments);
+  const bool full = arguments.has("all") || arguments.has("json") || views.names_one_key();
+  return show(full ? full_listing(views, arguments) : overview(views, arguments), arguments);
 }
 
 Exit holders(const Arguments& arguments) { return show({Views(arguments).holders()}, arguments); }

@@ -108,14 +108,13 @@ Value warning_of(const Named& job, int64_t now_ms) {
 
 }  // namespace
 
-Report job_sections(const Views& views, const Arguments& arguments) {
+Report job_sections(const Views& views, const Arguments& arguments, int64_t limit) {
   const bool json = arguments.has("json");
   const Section stored = read_jobs(views);
   if (stored.result.rows.empty() && !json) {
     return {};
   }
   const int64_t now_ms = read_now_ms(views.database());
-  const auto limit = static_cast<size_t>(arguments.number("limit", INT64_MAX));
   Section jobs{"jobs",
                {{"namespace", "key", json ? "success_ms" : "last_success", "tick", "label",
                  "running_since", "failed", "warning"},

@@ -38,8 +38,8 @@ std::string hint_for(const std::string& state) {
       {"3F000", how_to_install},
       {"42501",
        "grant access with fence.fence_grant_reader(role, namespace) to inspect keys or "
-       "fence.fence_grant_writer(role, namespace) to claim them; run verify, doctor and adopt as "
-       "an administrator"},
+       "fence.fence_grant_writer(role, namespace) to claim them; run verify, doctor, sweep and "
+       "adopt as an administrator"},
       {"42883", "if the extension is out of date, run ALTER EXTENSION fence UPDATE"},
       {"5", "run `fence holders` to find the process that holds the write lock"},
       {"8", unwritable},

@@ -113,7 +113,7 @@ void render_text(const Section& section, const Sink& sink) {
     --widest;
   }
   if (section.titled) {
-    sink(section.name + (section.has_more ? " (more rows not shown):\n" : ":\n"));
+    sink(section.name + (section.has_more ? " (" + section.if_more + "):\n" : ":\n"));
   }
   each_line(section, [&](const Line& line) {
     std::string text;

@@ -30,6 +30,7 @@ struct Section {
   bool titled = true;      // otherwise the text has no name or indent
   // Adds the last columns to each row as it is visited.
   std::function<Values(Values)> complete = {};
+  std::string if_more = "more rows not shown";
 
   // Of the longest line, if nothing is clipped.
   size_t full_width() const;

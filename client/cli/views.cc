@@ -74,15 +74,20 @@ bool has_view(const Database& database, const std::string& name) {
   return !read_primary(database, find, {database.qualified(name)}).value().is_null();
 }
 
+void ask_for_upgrade(const Database& database, const std::string& command,
+                     const std::string& release) {
+  const bool sql_edition = capabilities(database)["edition"].text() == "sql";
+  const char* upgrade = database.engine() == Engine::sqlite ? "`fence install`"
+                        : sql_edition                       ? "`fence install --edition sql`"
+                                                            : "ALTER EXTENSION fence UPDATE";
+  throw ProgrammingError(command + " needs the schema of Fence " + release +
+                         " or later; hint: run " + upgrade);
+}
+
 void require_view(const Database& database, const std::string& name, const std::string& command,
                   const std::string& release) {
-  const bool sql_edition = capabilities(database)["edition"].text() == "sql";
   if (!has_view(database, name)) {
-    const char* upgrade = database.engine() == Engine::sqlite ? "`fence install`"
-                          : sql_edition                       ? "`fence install --edition sql`"
-                                                              : "ALTER EXTENSION fence UPDATE";
-    throw ProgrammingError(command + " needs the schema of Fence " + release +
-                           " or later; hint: run " + upgrade);
+    ask_for_upgrade(database, command, release);
   }
 }
 
@@ -162,13 +167,31 @@ bool Views::asks_for_hidden() const {
   return *hidden_;
 }
 
+bool Views::names_one_key() const {
+  if (operands_.size() != 1 || operands_[0].find('/') == std::string::npos) {
+    return operands_.size() == 2;
+  }
+  const Section found = select("keys", "namespace", "oplog_status", {"namespace", "key"}, "", 1);
+  return found.result.rows.size() == 1 && !found.has_more &&
+         found.result.value().text() != operands_[0];
+}
+
 Section Views::keys() const {
   return select("keys", "*", "oplog_status", {"namespace", "key"}, "ORDER BY 1, 2");
 }
 
+Section Views::owned_keys(int64_t most) const {
+  return select("keys", "*", "oplog_status", {"namespace", "key"},
+                "AND writer IS NOT NULL AND NOT deleted ORDER BY 1, 2", most);
+}
+
+Section Views::ownerless_counts() const {
+  return select("keys without an owner", "namespace, count(*) AS keys", "oplog_status",
+                {"namespace", "key"}, "AND (writer IS NULL OR deleted) GROUP BY 1 ORDER BY 1");
+}
+
 // Not joined in SQL, for the reason given at leases().
-Section Views::keys_with_shards() const {
-  Section section = keys();
+Section Views::with_shards(Section section) const {
   if (is_sql_edition() || section.result.rows.empty() ||
       !has_view(database_, "shard_assignments")) {
     return section;

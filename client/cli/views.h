@@ -13,7 +13,10 @@ Result read_primary(const Database& database, const std::string& sql, const Valu
 Json capabilities(const Database& database);
 Section describe(const Database& database);
 bool has_view(const Database& database, const std::string& name);
-// ProgrammingError, which names the upgrade, where the schema is older than the view's release.
+// Throws the ProgrammingError that names the upgrade to the release which a command needs.
+[[noreturn]] void ask_for_upgrade(const Database& database, const std::string& command,
+                                  const std::string& release);
+// The same, where the schema is older than the view's release.
 void require_view(const Database& database, const std::string& name, const std::string& command,
                   const std::string& release);
 // Whether the schema has labels, campaigns and fence_depose, which came with 0.3.0.
@@ -40,9 +43,16 @@ class Views {
   // The SQL edition has no shards, record locks or record of refusals.
   bool is_sql_edition() const { return description_.result.rows[0].back().text() == "sql"; }
 
+  // A single operand is NAMESPACE/KEY if it matches one key, and is not that key's namespace.
+  bool names_one_key() const;
+
   Section keys() const;
-  // With the columns shard and address, if any of the keys is in a shard space.
-  Section keys_with_shards() const;
+  // The first `most` keys that have an owner, with or without a running lease.
+  Section owned_keys(int64_t most) const;
+  // The number of the other keys in each namespace.
+  Section ownerless_counts() const;
+  // Adds the columns shard and address to a section of keys, if any of them is in a shard space.
+  Section with_shards(Section section) const;
   Section owners() const;
   // Empty if the database's schema is older than leases.
   Section leases() const;
@@ -73,8 +83,9 @@ class Views {
   mutable std::optional<bool> hidden_;
 };
 
-// jobs.cc. Those that need attention come first. Without jobs, only JSON has the section.
-Report job_sections(const Views& views, const Arguments& arguments);
+// jobs.cc. At most `limit` jobs, first those that need attention. Without jobs, only JSON has the
+// section.
+Report job_sections(const Views& views, const Arguments& arguments, int64_t limit);
 // fleets.cc. The sections "fleets" and "members", narrowed by a namespace and by --limit. They are
 // empty if the operands name a key. Without a fleet, only JSON has them.
 Report fleet_sections(const Database& database, const Arguments& arguments);

@@ -20,7 +20,7 @@ from program import wait_until
 
 pytestmark = pytest.mark.with_asan
 
-COMMANDS = "run status history holders verify doctor drain evict depose claim tail shards locks refusals top adopt demo".split()
+COMMANDS = "run status history holders verify doctor drain evict depose claim tail shards locks refusals top sweep adopt demo".split()
 WRITER = new_writer()
 
 
@@ -128,6 +128,7 @@ def test_status_and_top_on_the_schema_of_0_1_0(owned, engine, tmp_path, monkeypa
         owned.rows("CREATE EXTENSION fence VERSION '0.1.0'")
     assert answer("status")["leases"] == answer("top --count 1")["leases"] == []
     assert answer("status")["campaigns"] == []
+    assert "campaigns: none\n\nkeys:" in fence("status")
     assert "hint: " in fence("run n k -- true", status=2)
     assert "0.3.0 or later; hint: run " in fence("depose n k", status=2)
 

@@ -21,7 +21,7 @@ def shown(operands=""):
 
 
 def text():
-    return "fleets:" + fence("status").partition("\n\nfleets:")[2]
+    return "fleets:" + fence("status").partition("\n\nfleets:")[2].partition("\nkeys")[0]
 
 
 @AND_SQL_EDITION

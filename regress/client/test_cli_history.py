@@ -83,7 +83,7 @@ def test_a_key_without_a_lease_ends_with_how_it_stands(keys, database):
 
     keys.take("a", "k")
     keys.release("k")
-    assert last_line() == ["now", "1", "-", "-", "given up, not recorded"]
+    assert last_line() == ["now", "1", "-", "-", "released"]
     database.call("oplog_metadata_upsert", "n", "k", 9, writer := new_writer())
     assert last_line() == ["now", "9", "-", "-", "held without a lease"]
     database.call("fenced_delete", "n", "k", 9, writer)
@@ -91,6 +91,20 @@ def test_a_key_without_a_lease_ends_with_how_it_stands(keys, database):
     keys.take("b", "k")
     database.call("fence_depose", "n", "k")
     assert last_line()[1:3] == ["10", "b"]
+
+
+@AND_SQL_EDITION
+@pytest.mark.usefixtures("keys")
+def test_only_the_epoch_that_finished_a_job_is_done(database):
+    # Without a lease, no ownership gets a row, however long it takes.
+    for epoch, ended in (1, "done"), (2, "released"):
+        owner = "n", "k", epoch, new_writer()
+        database.call("oplog_metadata_upsert", *owner)
+        if ended == "done":
+            database.call("fence_finish", *owner, "7/")
+        assert cells("history n k")[-1][-1] == "held without a lease"
+        database.call("fence_release", *owner)
+        assert cells("history n/k")[-1] == ["now", str(epoch), "-", "-", ended]
 
 
 def let_age(database, seconds):

@@ -83,7 +83,8 @@ def test_failed_and_running_jobs_come_first(jobs, database):
 jobs \(more rows not shown\):
   namespace +key +last_success +tick +label +running_since +failed +warning
   cron +d retried +{date} +1 +web\\x1b:1 +{date} +yes +-
-$""", fence("status cron --limit 1"))
+
+keys """, fence("status cron --limit 1"))
     assert [job["key"] for job in answer("status 'cron/a fine'")["jobs"]] == ["a fine"]
 
 

@@ -49,7 +49,7 @@ def test_status_of_many_keys(database: Any, url: str, monkeypatch: pytest.Monkey
     for first in range(0, len(keys), 1000):
         claims = [{"key": key, "epoch": 1} for key in keys[first:first + 1000]]
         database.rows("SELECT oplog_metadata_upsert_many('n', ?, ?)", json.dumps(claims), WRITER)
-    for form in "", "--json":
+    for form in "--all", "--json":
         assert output_and_peak(url, f"status {form}", 19_000_000)[1] < 30
 
     def status(*words: str) -> str:
