@@ -84,6 +84,7 @@ nav:
       - docs/operations/install.md
       - docs/operations/monitoring.md
       - docs/operations/jobs.md
+      - docs/guide/sweeping.md
       - docs/operations/privileges.md
       - docs/operations/poolers.md
       - docs/operations/failover.md

@@ -7,6 +7,7 @@ import socket
 import pytest
 import transcript
 from docs.guide_project import Project, blocks
+from docs.sweeping import check_sweep
 from program import wait_until
 from sql_edition import APP, INSTALLER, SqlServer
 
@@ -185,3 +186,4 @@ def test_the_children_of_a_connected_session_own_their_keys_and_retry_a_busy_one
     deliver(project)
     wait_until(lambda: worker.said().count("succeeded") == 3)
     assert project.rows("SELECT settled FROM shop_order") == [(True,), (True,)]
+    check_sweep("docs/guide/django.md", "orders", project.db)

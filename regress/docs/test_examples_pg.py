@@ -5,6 +5,7 @@ import re
 import pytest
 import variant
 from docs.example_stage import Stage
+from docs.sweeping import check_sweep
 from pgserver import Server
 from program import wait_until
 
@@ -132,6 +133,7 @@ def test_many_workers_finish_each_job_once(stage):
         (number, "failed" if number == 7 else "done", f"{number}\n") for number in range(1, 21)]
     assert stage.ask("SELECT job_id, count(*) FROM stored WHERE state = 'done' GROUP BY 1"
                      " HAVING count(*) > 1") == []
+    check_sweep("examples/postgresql/README.md", "jobs", stage.admin)
 
 
 @on("job_queue")

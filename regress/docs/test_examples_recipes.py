@@ -14,6 +14,7 @@ import psycopg
 import pytest
 import transcript
 import variant
+from docs.sweeping import check_sweep
 from go_programs import application
 from node_modules import node_path
 from program import LONGEST, wait_until
@@ -21,6 +22,7 @@ from program import LONGEST, wait_until
 pytestmark = pytest.mark.examples
 
 RECIPES = variant.TOP / "examples/recipes"
+PAGE = RECIPES / "README.md"
 DJANGO = RECIPES / "django_runs"
 CHECKPOINTS = "checkpoints", "checkpoint_blobs", "checkpoint_writes"
 SPEND_50 = "INSERT INTO purchase(customer, cents) VALUES (7, 50)"
@@ -123,6 +125,7 @@ def test_langgraph(db, run, fence, language):
     else:
         kept = answer(first, "Booked")
         assert kept == "Book it | Booked"
+    check_sweep(PAGE, "threads", db)
     assert answer(ask("Thanks"), "Bye") == f"{kept} | Thanks | Bye"
 
 
@@ -153,6 +156,7 @@ def test_pg_boss_repeats_a_job_whose_worker_was_refused(db, run):
     wait_until(lambda: db.execute(
         "SELECT 1 FROM pgboss.job WHERE name = 'invoices' AND state = 'completed'").fetchone())
     assert db.execute("SELECT cents FROM invoice").fetchall() == [(150,)]
+    check_sweep(PAGE, "invoices", db)
 
 
 def depose_at_random(db):
@@ -206,6 +210,7 @@ def test_river_stores_each_row_once_among_deposals(db, run, fence):
 
     finish(worker)
     assert (count(wrong + " = 0"), count(wrong + " > 1") > 0) == (0, fence == "off")
+    check_sweep(PAGE, "charges", db)
 
 
 def bill_beside_a_frozen_run(db, bill, fence, table="purchase"):
@@ -223,6 +228,7 @@ def bill_beside_a_frozen_run(db, bill, fence, table="purchase"):
             db.execute("DELETE FROM invoice")
     else:
         assert finish(first) == "billed 100"
+    check_sweep(PAGE, "invoices", db)
     return db.execute("SELECT * FROM invoice").fetchall()
 
 
@@ -283,6 +289,7 @@ def test_a_scheduled_job_on_three_hosts(db, run, fees):
     assert [finish(host(f"2030-01-0{day}")) for day in (3, 2, 1)] == [
         "charged", "charged", "already charged"]
     assert fees_taken() == fees + 2
+    check_sweep(PAGE, "billing", db)
 
 
 class DjangoProject:
@@ -376,6 +383,7 @@ def test_django_migrates_rows_and_then_a_cancelled_run_stays_cancelled(project, 
         project.db.execute("UPDATE runs_run SET words = 1")
     assert cancel_the_run_of_a_frozen_worker(project, tmp_path / "document") == (
         "run 1: refused with ZF003", ("cancelled", 0))
+    check_sweep(PAGE, "runs", project.db)
 
 
 @pytest.mark.parametrize("project", ["SQLite"], indirect=True)

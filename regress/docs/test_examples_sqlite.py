@@ -12,6 +12,7 @@ import time
 import pytest
 import variant
 from docs.sqlite_stage import NODE, PYTHON, Stage, ways
+from docs.sweeping import check_sweep
 from log_file import new_writer
 from program import wait_until
 
@@ -132,6 +133,7 @@ def test_a_swallowed_refusal_fails_the_commit(queue):
     first.wait_until_it_says("swallowed ZF001")
     first.wait_until_it_says("job 1: attempt 1 is refused: ZF009 transaction_refused")
     assert_only_the_second_attempt_counts(queue, first)
+    check_sweep("examples/sqlite/README.md", "jobs", queue.admin)
 
 
 def test_a_worker_that_asserts_nothing_stores_nothing(queue):

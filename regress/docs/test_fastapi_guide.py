@@ -3,6 +3,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from docs.guide_project import CHORES, Project, blocks
+from docs.sweeping import check_sweep
 from program import wait_until
 from sql_edition import INSTALLER
 from templates import new_database
@@ -60,6 +61,7 @@ def test_what_escapes_the_hook_is_reported_and_then_refused(project):
     server.wait_until_it_says("not_asserted")
     assert post("/sync-dependency/5") == 500
     assert project.rows("SELECT order_id FROM invoice ORDER BY 1") == [(1,), (2,), (3,)]
+    check_sweep("docs/guide/fastapi.md", "orders", project.db)
 
 
 @pytest.mark.parametrize("hooked", [True, False])

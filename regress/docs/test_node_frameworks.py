@@ -8,6 +8,7 @@ import pytest
 import transcript
 from docs.guide_project import CHORES, blocks
 from docs.node_project import NODE_GUIDES, NodeProject, compile_package, new_package
+from docs.sweeping import check_sweep
 from program import LONGEST, wait_until
 from sql_edition import INSTALLER
 from templates import new_database
@@ -68,6 +69,7 @@ def test_a_busy_order_gets_409_and_a_deposed_request_stores_nothing(project):
         project.answer_quote(pid, 100)
 
         assert (first.result(), invoices(project)) == (503, [])
+    check_sweep(f"docs/guide/{project.guide}.md", "orders", project.db)
 
 
 @EACH_GUIDE

@@ -9,6 +9,7 @@ import uuid
 import psycopg
 import pytest
 import transcript
+from docs.sweeping import check_sweep
 from sql_edition import INSTALLER, SqlServer
 
 PAGE = (transcript.TOP / "docs/operations/supabase.md").read_text(encoding="utf-8")
@@ -154,3 +155,13 @@ def test_deleting_a_user_needs_the_trigger_and_a_role_with_the_grant(project):
              AS $$DELETE FROM auth.users WHERE id = '{user}'$$"""],
         ["SET ROLE authenticated"]]) == "42501"
     assert project.ask("supabase_auth_admin", DELETE_USER, user) is True
+
+
+def test_the_sweep_removes_the_keys_of_finished_and_deleted_jobs(project):
+    # The other tests have left leases.
+    project.ask("worker", "SELECT fence.fence_depose('jobs', key) FROM fence.fence_leases")
+    (_, job), (user, _) = project.queue_job(), project.queue_job()
+    assert project.finish(job, project.request("service_role", TAKE, job), "done") == ""
+    assert project.ask("supabase_auth_admin", DELETE_USER, user) is True
+    with project.server.connect(user=INSTALLER, dbname="project") as db:
+        check_sweep("docs/operations/supabase.md", "jobs", db)

@@ -1,0 +1,30 @@
+"""Holds a page's `fence sweep` line to the keys that its program has left."""
+import re
+
+import transcript
+from client.command import answer
+from pgserver import url_of
+from program import LONGEST, wait_until
+
+
+def url_for(db):
+    """Of a connection of psycopg or sqlite3."""
+    if not hasattr(db, "info"):
+        return "sqlite:" + db.execute("PRAGMA database_list").fetchall()[0][2]
+    return url_of(" ".join(f"{name}={getattr(db.info, name)}"
+                           for name in ("host", "port", "user", "dbname")))
+
+
+def check_sweep(page, namespace, db):
+    """As printed, the line spares the keys, which are young. With no age, it removes them all."""
+    text = (transcript.TOP / page).read_text(encoding="utf-8")
+    line, = set(re.findall(rf"fence (sweep {namespace} [^`\n]+)", text))
+    url = url_for(db)
+
+    def keys_after(words):
+        answer(f"{words} --url {url}")
+        return answer(f"status {namespace} --url {url}")["keys"]
+
+    assert keys_after(line)
+    # The program may not have released its last key yet.
+    wait_until(lambda: not keys_after(f"{line} --older-than 0s"), 3 * LONGEST)
