@@ -173,7 +173,7 @@ BEGIN
   IF NOT (SELECT rolsuper FROM pg_roles WHERE rolname = installer) THEN
     PERFORM fence.fence_grant_writer(installer);
     EXECUTE format('GRANT EXECUTE ON FUNCTION fence.fence_protect, fence.fence_unprotect, fence.fence_purge, fence.fence_install,'
-      ' fence.fence_protect_columns, fence.fence_protect_mode, fence.fence_override, fence.fence_test_reset,'
+      ' fence.fence_protect_columns, fence.fence_protect_mode, fence.fence_override, fence.fence_test_reset, fence.fence_sweep,'
       ' fence.fence_adopt, fence.fence_declare_restore, fence.fence_lineage_accept, fence.fence_doctor TO %I', installer);
     RAISE NOTICE 'role % may still write in all namespaces, but only a superuser can now grant that to others', quote_ident(installer);
   END IF;

@@ -73,7 +73,7 @@ def test_a_release_in_a_view_evicts_no_claimant(scene):
 @pytest.mark.parametrize("call", [
     "fence_install()", "fence_test_reset()", "fence_config('evict_after', 500)", "fence_adopt()",
     "fence_purge('n', 0)", "fence_declare_restore()", "fence_lineage_accept()",
-    "fence_grant_reader('app')", "fence_check({owner})"])
+    "fence_sweep('n', 0, NULL)", "fence_grant_reader('app')", "fence_check({owner})"])
 def test_not_even_the_installers_view_does_more_than_read(scene, call):
     scene.claim(1)
     view = "CREATE MATERIALIZED VIEW own AS SELECT fence.{}::text".format

@@ -126,16 +126,11 @@ BEGIN
         WHERE (v.namespace, v.key) = (l.namespace, l.key) AND v.epoch > l.buried)
     LIMIT @most_purged
   LOOP
-    CONTINUE WHEN NOT pg_try_advisory_xact_lock(fence_internal.key_lock(me.ns, me.key));
-    CONTINUE WHEN NOT (fence_internal.is_free(fence_internal.renewing_lock())
-      OR fence_internal.try_lock_lease(me, 1));
+    CONTINUE WHEN NOT fence_internal.lock_for_removal(me);
     DELETE FROM fence_internal.record AS r
     WHERE (r.namespace, r.key, r.epoch) = (me.ns, me.key, me.epoch);
     CONTINUE WHEN NOT FOUND;
-    PERFORM fence_internal.erase(me);
-    DELETE FROM fence_internal.handover AS h WHERE (h.namespace, h.key) = (me.ns, me.key);
-    DELETE FROM fence_internal.released AS k WHERE (k.namespace, k.key) = (me.ns, me.key);
-    DELETE FROM fence_internal.history AS h WHERE (h.namespace, h.key) = (me.ns, me.key);
+    PERFORM fence_internal.forget_key(me);
     highest := greatest(highest, me.epoch);
     purged := purged + 1;
   END LOOP;

@@ -26,6 +26,7 @@
 \ir unasserted.sql
 \ir conditions.sql
 \ir views.sql
+\ir sweep.sql
 \ir admin.sql
 \ir retired.sql
 \ir lacking.sql
