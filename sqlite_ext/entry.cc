@@ -38,7 +38,7 @@ SqlFunction fence_key, fence_protect, fence_unprotect, fence_assert, fence_asser
 SqlFunction fence_protect_columns, fence_protect_mode, fence_override;
 // admin/
 SqlFunction fence_install, fence_repair, fence_version, fence_capabilities, fence_config,
-    fence_namespace_set, fence_policy_set, fence_purge, fence_reset, fence_anchor, fence_test_reset;
+    fence_namespace_set, fence_policy_set, fence_purge, fence_sweep, fence_reset, fence_anchor, fence_test_reset;
 
 namespace {
 
@@ -89,6 +89,7 @@ constexpr struct {
     {"fence_namespace_set", 2, 4, direct, fence_namespace_set},
     {"fence_policy_set", 1, 1, direct, fence_policy_set},
     {"fence_purge", 2, 2, direct, fence_purge},
+    {"fence_sweep", 3, 4, direct, fence_sweep},
     {"fence_reset", 3, 3, direct, fence_reset},
     {"fence_anchor", 0, 0, direct, fence_anchor},
     {"fence_test_reset", 0, 0, direct, fence_test_reset},

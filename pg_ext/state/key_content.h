@@ -10,6 +10,8 @@
 
 namespace fence {
 
+struct Sweep;
+
 // Where the log of a key ends; nothing, where it does not live.
 LogEnd find_log_end(const RecordName& name, const StoredRecord& record);
 
@@ -72,6 +74,12 @@ enum class ValueChange : unsigned char { done, busy };
 // claimant.
 ValueChange write_value(const RecordName& name, int64_t epoch, std::string_view value_name,
                         const StoredValue& stored, const std::string_view* value);
+
+// Whether the key has a value that keeps it from that sweep.
+bool has_data_value(const RecordName& name, const StoredRecord& record, const Sweep& sweep);
+
+// Locks the rows of all values of a key. False, at once, if another transaction has locked one.
+bool try_lock_values(const RecordName& name);
 
 // Removes all values of a key, as far as nobody else is at them.
 Removal remove_values(const RecordName& name, const StoredRecord& record);

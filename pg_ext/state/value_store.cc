@@ -1,3 +1,4 @@
+#include "core/lease/sweep.h"
 #include "pg_ext/call/arguments.h"
 #include "pg_ext/state/key_content.h"
 #include "pg_ext/table/key_table.h"
@@ -137,7 +138,45 @@ Removal remove_values_that(const RecordName& name, const StoredRecord& record, G
   return removal;
 }
 
+template <typename Test>
+bool any_value_row(const RecordName& name, Test test) {
+  IndexScan scan(table_of(relations().value, name));
+  scan.equal(name.ns);
+  scan.equal(name.key);
+  scan.begin(SnapshotSelf);
+  bool found = false;
+  while (!found && scan.next()) {
+    found = test(scan.row());
+  }
+  scan.end();
+  return found;
+}
+
 }  // namespace
+
+bool has_data_value(const RecordName& name, const StoredRecord& record, const Sweep& sweep) {
+  // A name's rows come in the order of their epochs, and its last one says whether it has a value.
+  std::string_view found;
+  const auto confirms = [&](TupleTableSlot* row) {
+    const std::string_view value_name = bytes_at(row, column_name);
+    if (!found.empty() && found != value_name) {
+      return true;
+    }
+    if (record.counts(number_at(row, column_epoch)) && sweep.is_data(value_name)) {
+      found = is_null_at(row, column_value) ? std::string_view() : bytes_of(text_datum(value_name));
+    }
+    return false;
+  };
+  return record.lives && (any_value_row(name, confirms) || !found.empty());
+}
+
+bool try_lock_values(const RecordName& name) {
+  Relation table = open_table(table_of(relations().value, name), RowExclusiveLock);
+  const bool busy =
+      any_value_row(name, [&](TupleTableSlot* row) { return !try_lock_row(table, row->tts_tid); });
+  table_close(table, NoLock);
+  return !busy;
+}
 
 Removal remove_values(const RecordName& name, const StoredRecord& record) {
   return remove_values_that(name, record, [](int64_t) { return true; });

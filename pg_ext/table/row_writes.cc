@@ -71,18 +71,6 @@ void queue_triggers(EState* state, ResultRelInfo* target, ItemPointer before, It
   }
 }
 
-// FOR UPDATE SKIP LOCKED. A weaker lock, taken again after a rollback to a savepoint, trips an
-// assertion in heap_update().
-bool try_lock_row(Relation table, ItemPointerData row) {
-  TupleTableSlot* slot = table_slot_create(table, nullptr);
-  TM_FailureData failure;
-  const TM_Result result =
-      table_tuple_lock(table, &row, SnapshotSelf, slot, GetCurrentCommandId(true),
-                       LockTupleExclusive, LockWaitSkip, 0, &failure);
-  ExecDropSingleTupleTableSlot(slot);
-  return result == TM_Ok;
-}
-
 TM_Result delete_row(Relation table, ItemPointerData row, bool wait) {
   TM_FailureData failure;
   TM_Result result = TM_Ok;
@@ -94,6 +82,18 @@ TM_Result delete_row(Relation table, ItemPointerData row, bool wait) {
 }
 
 }  // namespace
+
+// FOR UPDATE SKIP LOCKED. A weaker lock, taken again after a rollback to a savepoint, trips an
+// assertion in heap_update().
+bool try_lock_row(Relation table, ItemPointerData row) {
+  TupleTableSlot* slot = table_slot_create(table, nullptr);
+  TM_FailureData failure;
+  const TM_Result result =
+      table_tuple_lock(table, &row, SnapshotSelf, slot, GetCurrentCommandId(true),
+                       LockTupleExclusive, LockWaitSkip, 0, &failure);
+  ExecDropSingleTupleTableSlot(slot);
+  return result == TM_Ok;
+}
 
 void fire_row_triggers(Relation table, ItemPointerData before, ItemPointerData after) {
   if (!has_row_triggers(table) || !layer(Layer::row_triggers)) {

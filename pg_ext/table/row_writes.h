@@ -45,6 +45,9 @@ bool try_replace_row(Relation table, const ItemPointerData& row, Datum* values, 
 // still open has touched it: then false, at once. True where it is gone already.
 bool remove_row(Relation table, const ItemPointerData& row);
 
+// Locks such a row as FOR UPDATE SKIP LOCKED does.
+bool try_lock_row(Relation table, ItemPointerData row);
+
 // Whether a tool has put an AFTER ROW trigger on the table. Fence's own are BEFORE triggers.
 inline bool has_row_triggers(Relation table) {
   const TriggerDesc* all = table->trigdesc;

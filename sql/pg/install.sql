@@ -39,6 +39,7 @@
 \ir diagnose/doctor-homes.sql
 \ir diagnose/shared/server.sql
 \ir diagnose/shared/roles.sql
+\ir diagnose/shared/keys.sql
 \ir diagnose/doctor-policy.sql
 \ir diagnose/evidence.sql
 \ir admin/traits.sql

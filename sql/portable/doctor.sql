@@ -45,6 +45,7 @@ $$;
 \ir ../pg/diagnose/shared/server.sql
 \ir ../pg/diagnose/shared/roles.sql
 \ir ../pg/diagnose/shared/grants.sql
+\ir ../pg/diagnose/shared/keys.sql
 
 -- tgtype: 1 is FOR EACH ROW, 2 BEFORE, 4 INSERT, 8 DELETE, 16 UPDATE and 32 TRUNCATE.
 CREATE FUNCTION fence_internal.own_table_faults()
@@ -295,7 +296,7 @@ DECLARE
   finder text;
 BEGIN
   FOREACH finder IN ARRAY '{own_table, tool, protection, database, session, eviction, setting,'
-    ' replication, failover, writer, privilege, role_setting, owner, grant}'::text[]
+    ' replication, failover, writer, privilege, role_setting, owner, grant, idle_key}'::text[]
   LOOP
     BEGIN
       RETURN QUERY EXECUTE format('SELECT * FROM fence_internal.%s_faults()', finder);

@@ -12,9 +12,9 @@
 #include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/shard/shard_binding.h"
+#include "sqlite_ext/state/content.h"
 #include "sqlite_ext/state/control_store.h"
 #include "sqlite_ext/state/handover_store.h"
-#include "sqlite_ext/state/history_store.h"
 #include "sqlite_ext/state/lease_store.h"
 #include "sqlite_ext/state/log_store.h"
 #include "sqlite_ext/txn/history.h"
@@ -114,13 +114,7 @@ bool purge_locked(Connection* connection, PurgeCall* call, int64_t* count,
   call->before = purge_cutoff(now_ms(), call->age);
   NamespaceState state;
   const auto remove = [&](const LogName& name) {
-    Row row;
-    row.kind = "record gone";
-    row.add(text_field(name.ns));
-    row.add(text_field(name.key));
-    return write_row(connection, Sql::delete_record, row, failure) &&
-           drop_handover(connection, name, state.format, failure) &&
-           (state.format < history_format || drop_history(connection, name, failure));
+    return forget_key(connection, name, state.format, failure);
   };
   if (!read_namespace(connection, call->ns, &state, failure) ||
       !check_generation(connection, state.generation, failure)) {

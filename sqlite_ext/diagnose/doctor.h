@@ -71,6 +71,7 @@ Finder find_schema_faults;
 Finder find_changed_namespaces;
 Finder find_protection_faults;
 Finder find_open_namespaces;
+Finder find_idle_keys;
 Finder find_shard_faults;
 Finder find_lock_faults;
 Finder find_connection_faults;

@@ -52,6 +52,7 @@ enum class Weakness : unsigned char {
   namespace_changed,
   mode_optional,
   mode_unfenced,
+  keys_idle,  // doctor_keys.cc
   // Shard spaces (doctor_state.cc).
   space_missing,
   space_changed,
@@ -183,6 +184,7 @@ inline constexpr WeaknessRule weakness_rules[] = {
      "(repair once every program claims its keys)"},
     {Weakness::mode_unfenced, "info",
      "is in mode unfenced, so all writes are accepted, even from a superseded owner"},
+    {Weakness::keys_idle, "info", "has about %s keys that hold no data and were not taken for a week"},
     {Weakness::space_missing, "error",
      "is bound to shard space %s, which does not exist, so its keys cannot be claimed"},
     {Weakness::space_changed, "error",

@@ -42,6 +42,15 @@ bool OwnRows::start(const char* format, std::string_view name, Failure* failure)
   return rc == SQLITE_OK;
 }
 
+bool OwnRows::bind(std::string_view text, Failure* failure) noexcept {
+  const int rc = sqlite3_bind_text(statement_, 1, text.empty() ? "" : text.data(),
+                                   static_cast<int>(text.size()), SQLITE_STATIC);
+  if (rc != SQLITE_OK) {
+    failure->pass_on(connection_->db, rc);
+  }
+  return rc == SQLITE_OK;
+}
+
 bool OwnRows::step(Failure* failure) noexcept {
   const Armed armed(connection_);
   const int rc = sqlite3_step(statement_);

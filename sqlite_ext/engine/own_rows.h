@@ -20,6 +20,8 @@ class OwnRows {
 
   // format: with one %.*Q or %.*w, for the name. False: failed, with SQLite's own error.
   bool start(const char* format, std::string_view name, Failure* failure) noexcept;
+  // Sets ?1 to a text that outlives the rows.
+  bool bind(std::string_view text, Failure* failure) noexcept;
   // Advances; false where there is no row, or it has failed.
   bool step(Failure* failure) noexcept;
 

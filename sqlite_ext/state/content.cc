@@ -2,10 +2,13 @@
 
 #include "core/base/layer.h"
 #include "core/base/number.h"
+#include "core/lease/sweep.h"
 #include "sqlite_ext/base/row.h"
 #include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/file_format.h"
+#include "sqlite_ext/state/handover_store.h"
+#include "sqlite_ext/state/history_store.h"
 #include "sqlite_ext/state/lease_store.h"
 
 namespace fence {
@@ -89,6 +92,17 @@ bool end_life(Connection* connection, const LogName& name, const Maybe<Seal>& pu
          remove_values(connection, name, failure) && drop_key_lease(connection, name, failure);
 }
 
+bool forget_key(Connection* connection, const LogName& name, int64_t format,
+                Failure* failure) noexcept {
+  Row row;
+  row.kind = "record gone";
+  row.add(text_field(name.ns));
+  row.add(text_field(name.key));
+  return write_row(connection, Sql::delete_record, row, failure) &&
+         drop_handover(connection, name, format, failure) &&
+         (format < history_format || drop_history(connection, name, failure));
+}
+
 namespace {
 
 const Reason corrupt_value = {Code::corrupt, "a stored value of %k is corrupt",
@@ -151,6 +165,17 @@ bool read_value(Connection* connection, const LogName& name, const SealKey& seal
   }
   *found = {true, stored.epoch, stored.value == wanted, integer_in(stored.value)};
   return true;
+}
+
+bool find_data_value(Connection* connection, const LogName& name, const Sweep& sweep, bool* found,
+                     Failure* failure) noexcept {
+  Use use(connection, Sql::value_names);
+  bind_key(use, name);
+  while (!*found && use.step()) {
+    std::string_view value_name;
+    *found = !read_text(use.get(), 0, &value_name) || sweep.is_data(value_name);
+  }
+  return walked(connection, use, failure);
 }
 
 bool store_value(Connection* connection, const LogName& name, const SealKey& seal_key,

@@ -8,6 +8,8 @@
 
 namespace fence {
 
+struct Sweep;
+
 // Removes the entries up to and including through; *removed: how many.
 bool remove_entries(Connection* connection, const LogName& name, int64_t through, int64_t* removed,
                     Failure* failure) noexcept;
@@ -17,6 +19,11 @@ bool remove_entries(Connection* connection, const LogName& name, int64_t through
 bool end_life(Connection* connection, const LogName& name, const Maybe<Seal>& published,
               LogState* log, int64_t* removed, Failure* failure) noexcept;
 
+// Removes a key's record, handover and history. The triggers require that the key is deleted, and
+// that the namespace's floor has reached its epoch. format: the file's.
+bool forget_key(Connection* connection, const LogName& name, int64_t format,
+                Failure* failure) noexcept;
+
 // The named values of a key, as the file holds them.
 
 // Reads it and checks what was read: ZF019 for values that cannot be, ZF020 for one
@@ -24,6 +31,10 @@ bool end_life(Connection* connection, const LogName& name, const Maybe<Seal>& pu
 bool read_value(Connection* connection, const LogName& name, const SealKey& seal_key,
                 std::string_view value_name, std::string_view wanted, FoundValue* found,
                 Failure* failure) noexcept;
+
+// Sets *found if the key has a value that keeps it from that sweep.
+bool find_data_value(Connection* connection, const LogName& name, const Sweep& sweep, bool* found,
+                     Failure* failure) noexcept;
 
 // Stores a value, sealed; taken: in the place of another one.
 bool store_value(Connection* connection, const LogName& name, const SealKey& seal_key,

@@ -10,6 +10,11 @@ RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_purge';
 COMMENT ON FUNCTION fence.fence_purge(text, bigint) IS
 'Removes up to 1000 keys that were deleted at least older_than_ms ago and are not in use, and returns their number; call it until it returns 0. Their highest floor becomes the namespace''s floor, above which every new key must be claimed. It must run outside a transaction block, and if any session is waiting for a record lock in this scope, all record lock waits end with ZF016.';
 
+CREATE FUNCTION fence.fence_sweep(namespace text, older_than_ms bigint, after text, jobs boolean DEFAULT false)
+RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_sweep';
+COMMENT ON FUNCTION fence.fence_sweep(text, bigint, text, boolean) IS
+'Examines the 250 keys that follow after (NULL at first), removes those that hold no data and have been free for older_than_ms, and raises the namespace''s floor to their epochs. With jobs, it also removes the keys of jobs that have no interval. Returns {"removed", "next"}; commit, and pass next as after until it is null.';
+
 CREATE FUNCTION fence.fence_reset(namespace text, key text, epoch bigint)
 RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_reset';
 COMMENT ON FUNCTION fence.fence_reset(text, text, bigint) IS

@@ -170,6 +170,7 @@ BEGIN ATOMIC
       UNION ALL SELECT * FROM fence_internal.lineage_faults(
         CASE WHEN NOT EXISTS (SELECT FROM own AS o WHERE o.severity = 'error') THEN fence.fence_capabilities() END)
       UNION ALL SELECT * FROM fence_internal.namespace_faults()
+      UNION ALL SELECT * FROM fence_internal.idle_key_faults() WHERE NOT EXISTS (SELECT FROM own AS o WHERE o.severity = 'error')
       UNION ALL SELECT * FROM fence_internal.protection_choices()
       UNION ALL SELECT * FROM fence_internal.waiter_faults()
       UNION ALL SELECT * FROM fence_internal.shard_faults()

@@ -73,7 +73,7 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
         -- The manual recommends these, or they only report.
         o.name = ANY ('{fence.fence_protect, fence.fence_unprotect, fence.fence_protect_columns,'
               ' fence.fence_protect_mode, fence.fence_override, fence.fence_test_reset,'
-              ' fence.fence_doctor, fence.fence_verify}')
+              ' fence.fence_sweep, fence.fence_doctor, fence.fence_verify}')
           OR (o.name, a.privilege_type) = ('fence.fence_grants', 'SELECT')
           OR (o.name, a.privilege_type) = ('fence_internal.entry', 'INSERT')
             AND fence_internal.is_extension() AS is_usual,

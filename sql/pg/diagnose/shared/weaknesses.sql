@@ -84,6 +84,7 @@ VALUES ('own_trigger_missing', 'error', 'is missing, so some writes are not chec
   ('subscription', 'warning',
     'refuses replicated changes, so subscription %s stops at the first one (the repair'
     ' accepts them unchecked)'),
+  ('keys_idle', 'info', 'has about %s keys that hold no data and were not taken for a week'),
   ('long_acquire', 'warning',
     'has waited in fence_acquire since %s, and VACUUM cannot remove rows that were deleted'
     ' after that'),
