@@ -148,6 +148,7 @@ ADMINISTRATION = [
     # It reads the handovers of the namespace.
     admin(f"oplog_metadata_upsert('n', 'gone', {{n}}, {W}); fenced_delete('n', 'gone', {{n}}, {W});"
           " fence_purge('n', 0)", "held released"),
+    admin("fence_acquire('swept', 'k', 0); fence_sweep('swept', 0, NULL)"),
     admin("fence_protect('spare', 'n', '[\"id\"]'); fence_unprotect('spare')", "", "pg"),
     # SQLite reads its whole schema after any change to it.
     admin("fence_protect('spare', 'n', '[\"id\"]'); fence_unprotect('spare')", "tables", "sqlite"),

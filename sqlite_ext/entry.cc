@@ -38,7 +38,8 @@ SqlFunction fence_key, fence_protect, fence_unprotect, fence_assert, fence_asser
 SqlFunction fence_protect_columns, fence_protect_mode, fence_override;
 // admin/
 SqlFunction fence_install, fence_repair, fence_version, fence_capabilities, fence_config,
-    fence_namespace_set, fence_policy_set, fence_purge, fence_sweep, fence_reset, fence_anchor, fence_test_reset;
+    fence_namespace_set, fence_policy_set, fence_purge, fence_sweep, fence_reset, fence_anchor,
+    fence_test_reset;
 
 namespace {
 

@@ -244,7 +244,7 @@ class SqlEdition:
     name = "sql"
     verifies = False
     GRANTS = ("GRANT EXECUTE ON FUNCTION fence.fence_protect, fence.fence_unprotect,"
-              " fence.fence_protect_columns, fence.fence_protect_mode,"
+              " fence.fence_protect_columns, fence.fence_protect_mode, fence.fence_sweep,"
               " fence.fence_override, fence.fence_test_reset, fence.fence_purge TO ")
 
     def __init__(self, prepares=""):

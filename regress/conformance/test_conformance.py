@@ -38,12 +38,16 @@ NEEDS_EXTENSION = {
     "shards_arguments": "shards",
     "shards_assert": "shards",
     "shards_claims": "shards",
+    "sweep_extension": "modes, shards, and ZF012 for fence_sweep inside a block",
     "transaction_doomed": "ZF009: a refusal that a savepoint swallows does not prevent the commit",
 }
 NEEDS_0_3_0 = {"campaigns", "protect_settings", "test_reset"}
 NEEDS_0_4_0 = {"fence_shard", "history", "jobs"}
-EXCLUDED = {"not_upgraded_0_1_0": NEEDS_UPGRADE | NEEDS_0_3_0 | NEEDS_0_4_0,
-            "not_upgraded_0_2_0": NEEDS_0_3_0 | NEEDS_0_4_0, "not_upgraded_0_3_0": NEEDS_0_4_0,
+NEEDS_0_6_0 = {"sweep", "sweep_extension"}
+EXCLUDED = {"not_upgraded_0_1_0": NEEDS_UPGRADE | NEEDS_0_3_0 | NEEDS_0_4_0 | NEEDS_0_6_0,
+            "not_upgraded_0_2_0": NEEDS_0_3_0 | NEEDS_0_4_0 | NEEDS_0_6_0,
+            "not_upgraded_0_3_0": NEEDS_0_4_0 | NEEDS_0_6_0,
+            "not_upgraded_0_4_0": NEEDS_0_6_0, "not_upgraded_0_5_0": NEEDS_0_6_0,
             "sql": NEEDS_EXTENSION, "sql_pinned": NEEDS_EXTENSION}
 
 

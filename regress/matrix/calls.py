@@ -257,6 +257,8 @@ ADMINISTRATION = {
                   stored="1000 - epoch FROM oplog_status WHERE namespace = $ns"),
     "purge": Call("fence_purge($ns || $1, 0)", "1", needs=ALONE,
                   each=f"{CLAIM}; SELECT fenced_delete({OWNER})".replace("$ns", "$ns || $1")),
+    "sweep": Call("fence_sweep($ns || $1, 0, NULL)", '.*"removed": 1.*', needs=ALONE,
+                  each="SELECT fence_acquire($ns || $1, 'k', 0)"),
     # These three have work to do only in a copy of a database.
     "install": Call("fence_install()", r"\d+", sqlite={"needs": ~IMPLICIT}),
     "adopt": Call("fence_adopt()", r"\d+", needs=ALONE | STATEMENT, only=PG),

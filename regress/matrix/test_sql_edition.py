@@ -32,6 +32,7 @@ DIFFERENCES = {
     "protect columns": {"keeps": 4 * ROW},  # it replaces a trigger
     "override": {"keeps": 8},  # the server's array of subtransaction ids, which doubles
     "purge": {"needs": ANYWHERE, "keeps": ROW},
+    "sweep": {"needs": ANYWHERE, "keeps": ROW},
     **dict.fromkeys(("adopt", "accept lineage"), {"needs": ANYWHERE}),
     "declare restore": {"needs": ANYWHERE, "keeps": 24},  # that array, and those of its savepoints
 }

@@ -18,7 +18,7 @@
 #define PROMOTIONS 1
 #endif
 #ifndef ALL_CALLS
-#define ALL_CALLS true  // false leaves out fence_renew_many and fence_depose
+#define ALL_CALLS true  // false leaves out fence_renew_many, fence_depose and fence_sweep
 #endif
 
 // ---- rules: the layers of core/base/layer.h, of which -DWITHOUT=rule removes one ----------------
@@ -26,7 +26,7 @@
 mtype:rule = {
   commit_check, claim_lock, claim_rechecks, claim_restores, ends_idle, lease_holds, lease_restart,
   outdated_check, term_epochs, missed_leases, quorum, cancelled_wait, renewal_locks,
-  awaits_renewer, campaign_repeats, depose_epoch, honours_open
+  awaits_renewer, campaign_repeats, depose_epoch, honours_open, sweep_lease_age, sweep_renewer
 }
 #ifndef WITHOUT
 #define WITHOUT 0
@@ -55,6 +55,8 @@ mtype:property = {
   deposed_is_refused,
   // A depose ends no other epoch than the one that it names.
   depose_is_exact,
+  // A sweep removes no key whose lease runs or is being renewed, unless a promotion has lost it.
+  sweep_spares_leases,
   // Until its deadline, only a claim at a higher epoch evicts an uncommitted acquire or depose.
   open_claim_is_spared,
   // Under policy quorum, a promotion loses no acknowledged claim, release or depose.
@@ -134,6 +136,18 @@ proctype Session(byte me) {
   :: d_step {
     ALL_CALLS && my.step == idle && my.change == 0 && visible.writer != NOBODY ->
     my.change = depose; my.epoch = visible.epoch; my.step = claim_queued
+  }
+
+  // A sweep locks the key only if it need not wait. The floor keeps the epoch, so for one key the
+  // result is that of a depose. Its further conditions only make it rarer.
+  // Code: pg_ext/admin/sweep.cc sweep_key is_still_due
+  // Code: core/lease/sweep.cc Sweep::is_due
+  :: d_step {
+    ALL_CALLS && my.step == idle && !my.in_block && visible.writer != NOBODY &&
+    exclusive == NOBODY && sharers == 0 && !(renewer != NOBODY && layer(sweep_renewer)) &&
+    !(lease_runs && layer(sweep_lease_age)) ->
+    require(sweep_spares_leases, (!lease_promised || may_miss_lease) && !has(new_leases, renewer));
+    exclusive = me; my.change = depose; my.epoch = visible.epoch; my.step = claim_locked
   }
 
   // Exclusive waits for the commits in progress.

@@ -32,6 +32,8 @@ COUNTEREXAMPLES = [
     ("commit_check", "deposed_is_refused"),
     ("depose_epoch", "depose_is_exact"),
     ("honours_open", "open_claim_is_spared"),
+    ("sweep_lease_age", "sweep_spares_leases"),
+    ("sweep_renewer", "sweep_spares_leases"),
 ]
 
 needs_spin = pytest.mark.skipif(not shutil.which("spin"),

@@ -17,6 +17,8 @@ EVENTS = {name: namedtuple(name, fields) for name, fields in {
     "trimmed": "key through begin end",
     # An append began at `begin` and was acknowledged, but its entry was missing at `end`.
     "gone": "key idx begin end",
+    # An owner beside a sweep tried to write. `standing` is SWEPT, or why its key must stay.
+    "wrote": "key epoch standing accepted",
     # A session's transaction. Its last statement that succeeded began at `alive`. It cannot have
     # been idle for longer than `idle` at a time. `terminated`: the server closed the connection.
     "transaction": "pid alive end idle terminated acts",
@@ -34,6 +36,7 @@ Row = namedtuple("Row", "key epoch kind name payload")
 # epoch), "renewed", "evicted" (fence_evict) or "wrote without an epoch".
 Act = namedtuple("Act", "what key epoch begin end protected_until")
 
+SWEPT = "swept"
 EVICT_AFTER = 0.1  # seconds; the least that fence.evict_after can be
 # Fence checks a session and then signals it. A busy machine can put this much between the two, in
 # which the victim goes on.
@@ -100,6 +103,12 @@ def check_errors(notes, rows):
     yield from ((f"unexpected {error.code}", error.message) for error in notes["unexpected"])
 
 
+def check_sweeps(notes, rows):
+    for write in notes["wrote"]:
+        if write.accepted == (write.standing == SWEPT):
+            yield "late write" if write.accepted else "swept in use", write
+
+
 def reasons_to_terminate(transaction, act, others, alive):
     """Yields what the manual allows. `others`: the acts of other sessions on the same key. `alive`:
     a time at which the session had not been signalled yet."""
@@ -157,11 +166,12 @@ def check(lines, rows, damage):
         notes[event].append(EVENTS[event](*facts))
     violations = {"damage": damage[:3]} if damage else {}
     for rule in (check_claims, check_acknowledged, check_uniqueness, check_errors,
-                 check_terminations):
+                 check_sweeps, check_terminations):
         for kind, case in rule(notes, rows):
             violations[kind] = [*violations.get(kind, []), case][:3]
     counts = Counter(what for what, in notes["did"] + notes["failed"])
     counts.update(reason for _, reasons in explain_terminations(notes) for reason in reasons)
+    counts.update(write.standing for write in notes["wrote"])
     counts.update(logged=len(notes["logged"]), claims=len(notes["claimed"]),
                   stored=sum(len(stored.numbers) for stored in notes["stored"]))
     return Report(counts, violations)

@@ -7,11 +7,12 @@ import sqlite3
 import log_file
 import pytest
 import variant
-from places import NOT_ON_SQLITE, ON_POSTGRESQL, ON_SQLITE, Place
+from places import AND_SQL_EDITION, NOT_ON_SQLITE, ON_POSTGRESQL, ON_SQLITE, Place
 from pooler import Pooler
 from sql_edition import APP
 from stress import stress_oracle
 from stress.stress_evictions import HANDOVERS, WithoutEpoch
+from stress.stress_sweeps import STANDINGS, SWEEPS
 from stress.stress_workloads import APPENDS, EDITS, LEVELS, RIVALS, SCHEMA, WRITTEN, Rewriter
 from workers import Crew, crash, end_session, freeze, kill
 
@@ -204,6 +205,20 @@ def test_claims_inside_transactions_without_the_grant(stress_without_grant, seco
 def test_no_innocent_session_is_terminated_without_the_grant(stress_without_grant, seconds):
     assert_sound(stress_without_grant(HANDOVERS, None, HANDOVER_CONF, may_warn=True), seconds,
                  claims=0, Handover=50, logged=20, **dict.fromkeys(EVICTIONS, 1))
+
+
+@AND_SQL_EDITION
+def test_sweeps_beside_live_owners(stress):
+    assert_sound(stress(SWEEPS), SECONDS / 2, ZF001=0, **dict.fromkeys(STANDINGS, 2))
+
+
+@pytest.mark.mutations
+@NOT_ON_SQLITE
+@pytest.mark.parametrize("layer, violation", [
+    ("sweep_lease_age", "swept in use"), ("sweep_unused", "swept in use"),
+    ("sweep_floor", "late write")])
+def test_without_a_check_a_sweep_goes_wrong(stress, layer, violation):
+    assert_finds(stress(SWEEPS, without=layer), violation)
 
 
 @pytest.mark.mutations

@@ -145,8 +145,8 @@ struct DoctorCursor {
 constexpr Finder* finders[] = {
     find_connection_faults, find_replaced,        find_writer,
     find_file_faults,       find_schema_faults,   find_changed_namespaces,
-    find_protection_faults, find_open_namespaces, find_idle_keys, find_shard_faults,
-    find_lock_faults};
+    find_protection_faults, find_open_namespaces, find_idle_keys,
+    find_shard_faults,      find_lock_faults};
 
 struct DoctorTable : VirtualTable {
   static constexpr const char* columns =

@@ -40,6 +40,7 @@ CALLS = {
     "fenced_publish": (OWNER + ["name", "key", "number"], "alone"),
     "fence_namespace_set": (["name", "mode", "flag", "any"], "alone"),
     "fence_purge": (["name", "number"], "alone"),
+    "fence_sweep": (["name", "number", "text", "flag"], "alone"),
     "fence_reset": (["name", "key", "number"], "alone"),
     "fence_assert": (OWNER, "owner"),
     "fence_assert_many": (["name", "keys", "epoch", "writer"], "owner"),

@@ -339,6 +339,16 @@ CASES = {
         ("fence_purge", "n", 0, 1),
         ("fence_campaign", "n", "k", "w1", HOUR, won(6)),
     ],
+    "a sweep leaves a claimed key and a running lease": [
+        OWNED,
+        ("fence_campaign", "n", "led", "w1", HOUR, won(1)),
+        ("fence_sweep", "n", 0, None, {"removed": 0, "next": None}),
+        ("fence_release", "n", "k", 5, "w1", True),
+        ("fence_sweep", "n", 0, "k", {"removed": 0, "next": None}),
+        ("fence_sweep", "n", 0, None, {"removed": 1, "next": None}),
+        ("oplog_metadata_upsert", "n", "k", 5, "w1", "ZF001"),
+        ("fence_campaign", "n", "k", "w1", HOUR, won(6)),
+    ],
     "a transaction": [
         OWNED,
         ("BEGIN", None),

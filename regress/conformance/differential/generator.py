@@ -24,7 +24,7 @@ OUTSIDE = {
     "fence_release": 4, "fenced_append_text": 4, "fenced_put_text": 4, "fence_assert_keys": 0.3,
     "fence_campaign": 10, "fence_resign": 3, "fence_renew_many": 4, "fence_depose": 2.5,
     "fence_protect_columns": 1.2, "fence_protect_mode": 0.8, "fence_override": 0.1,
-    "fence_once": 4, "fence_finish": 3,
+    "fence_once": 4, "fence_finish": 3, "fence_sweep": 2.5,
 }
 INSIDE = {
     "fenced_append": 15, "insert_fenced_append": 6, "fenced_append_many": 9, "fence_check": 4,

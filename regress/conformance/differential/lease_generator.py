@@ -93,6 +93,11 @@ class LeaseCalls:
             return [*where, self.pick(-1, -MAX)]
         return [*where, *self.pick([], [None], [max(stored, 0)], [self.epoch_near(stored)])]
 
+    def fence_sweep(self):
+        after = self.where()[1] if self.chance(0.3) else None
+        return [*self.fence_purge(), after,
+                *([None] if self.chance(0.03) else self.pick([], [False], [True], [True]))]
+
     def listed_owner(self):
         namespace, key, epoch, writer = self.fence_assert()
         if epoch is not None and self.chance(0.4):

@@ -7,6 +7,8 @@ from conformance.differential.model import MAX, Refused, demand
 from conformance.minted import fingerprint, stand_in
 
 HISTORY_ROWS = 16
+JOB_VALUES = {"fence.tick", "fence.attempted", "fence.finished", "fence.skipped", "fence.step"}
+UNIX_US = 2 * 10**15  # no generated epoch is near it
 HOUR = 3600000  # leases last whole hours, so that none expires and what is left can be rounded
 
 
@@ -56,6 +58,7 @@ class Leases:
         demand(epoch <= MAX, "ZF011")
         last = self.oplog_metadata_upsert(where, epoch, writer)
         self.set_key(where, self.key(where)._replace(label=label, has_since=True))
+        self.hand_over(where, epoch)
         return {"epoch": epoch, "last": last, **self.extend(where, lease_ms)}
 
     def record(self, where, cause, next_epoch=None):
@@ -174,6 +177,17 @@ class Leases:
         self.note(where, max(key.epoch, 0), claimed=True)
         self.record(where, "deposed")
         return self.end_ownership(where)
+
+    def fence_sweep(self, namespace, older_than_ms, after, jobs=False):
+        """Ages are as in fence_purge, and no namespace has enough keys for a second call."""
+        def goes(where, key):
+            has_data = key.last >= 0 or set(key.values) - (JOB_VALUES if jobs else set())
+            return (where[1] > (after or "") and self.now.handovers.get(where) == key.epoch
+                    and older_than_ms == 0 and not self.remaining(where) and not has_data
+                    and key.epoch <= UNIX_US)
+
+        demand(self.namespace(namespace).mode != "unfenced", "ZF012")
+        return {"removed": self.forget(namespace, goes), "next": None}
 
     # ---- what they show ------------------------------------------------------------
 

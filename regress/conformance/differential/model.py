@@ -72,6 +72,7 @@ class State(NamedTuple):
     releases: tuple = ()   # (where, epoch) of what it has released
     lines: dict = {}       # (namespace, key): its waiting campaigns
     history: dict = {}     # (namespace, key): its ended ownerships, oldest first
+    handovers: dict = {}   # (namespace, key): the epoch last acquired, released or deposed
     tables: dict = {}      # name: {id: row}
     protections: dict = {}  # of a table
     overridden: tuple = ()  # tables
@@ -122,7 +123,11 @@ class Model:
         owned = self.key(where).standing() == "owned"
         if owned:
             self.set_key(where, self.key(where)._replace(writer=None, released=True))
+            self.hand_over(where, self.key(where).epoch)
         return owned
+
+    def hand_over(self, where, epoch):
+        self.now = self.now._replace(handovers={**self.now.handovers, where: epoch})
 
     def namespace(self, name):
         return self.now.namespaces.get(name, Namespace())
@@ -286,8 +291,11 @@ class Model:
 
     def fence_purge(self, namespace, older_than_ms):
         """There is no clock here: an age is 0, or more than any key reaches."""
+        return self.forget(namespace, lambda _, key: key.is_disposable() and older_than_ms == 0)
+
+    def forget(self, namespace, goes):
         old = {where: key for where, key in self.now.keys.items()
-               if where[0] == namespace and key.is_disposable() and older_than_ms == 0}
+               if where[0] == namespace and goes(where, key)}
         for key in old.values():
             had = self.namespace(namespace)
             self.set_namespace(namespace, had._replace(floor=max(had.floor, key.epoch)))
@@ -303,6 +311,7 @@ class Model:
         demand(epoch < key.epoch)
         self.record(where, "deposed")
         self.set_key(where, key._replace(epoch=epoch, writer=None, released=False, lease=NO_LEASE))
+        self.hand_over(where, None)
         return key.epoch
 
     def oplog_read(self, where, from_idx=0, to_idx=None, at_most=None):

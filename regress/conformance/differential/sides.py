@@ -11,7 +11,7 @@ from conformance.differential.tables import UNIQUE, OneOf
 from conformance.engines import ENGINES, Done, Refusal, Rows
 
 BYTES = ("payload", "value")
-COUNTS = ("remaining_ms", "position")  # JSON members that are numbers, not strings
+COUNTS = ("remaining_ms", "position", "removed")  # JSON members that are numbers, not strings
 TABLE = "CREATE TABLE {}(id {} PRIMARY KEY, g TEXT NOT NULL, n INTEGER NOT NULL, u INTEGER UNIQUE)"
 MEMORY = "/dev/shm"
 TURN_S = 0.102  # turn_valid_ms of sqlite_ext/lease/acquire.cc, and the clock's resolution

@@ -69,7 +69,7 @@ def in_sql_edition(step, model):
     if model.doomed:
         return step[0].startswith("ROLLBACK")
     # Nor can it tell whether a call is inside a transaction block.
-    differ = ("fence_purge",) if model.stack else ("fence_assert", "fence_override")
+    differ = ("fence_purge", "fence_sweep") if model.stack else ("fence_assert", "fence_override")
     return not step[0].startswith(("fenced_publish", "fence_namespace_set", "fence_reset", *differ))
 
 

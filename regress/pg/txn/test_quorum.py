@@ -34,6 +34,7 @@ CHANGES = [
     f"oplog_metadata_upsert('all', 'gone', 9, '{A}')",
     f"fenced_delete('all', 'gone', 9, '{A}')",
     "fence_purge('all', 0)",
+    "fence_sweep('all', 0, NULL)",
     f"oplog_metadata_upsert('all', 'high', 900, '{A}')",
     "fence_reset('all', 'high', (SELECT epoch - 1 FROM fence.oplog_status WHERE key = 'high'))",
     "fence_namespace_set('other', 'optional')",
