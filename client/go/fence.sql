@@ -7268,7 +7268,7 @@ COMMENT ON FUNCTION fence.fence_pin_search_path(boolean) IS
 -- The SQL edition includes the files of this folder too. ../../../doctor-checks.md lists who makes
 -- which check.
 
-IF old_version < '{0,5,0}' THEN
+IF old_version < '{0,6,0}' THEN
 -- What fence_doctor can say in both editions. A finding whose kind is not in the edition's view
 -- `weakness` is not reported. error: the protection does not hold; warning: a role could undo it,
 -- or a likely failure would be costly; info: it may be intended. %s is the finding's detail.
@@ -7352,6 +7352,7 @@ VALUES ('own_trigger_missing', 'error', 'is missing, so some writes are not chec
   ('subscription', 'warning',
     'refuses replicated changes, so subscription %s stops at the first one (the repair'
     ' accepts them unchecked)'),
+  ('keys_idle', 'info', 'has about %s keys that hold no data and were not taken for a week'),
   ('long_acquire', 'warning',
     'has waited in fence_acquire since %s, and VACUUM cannot remove rows that were deleted'
     ' after that'),
@@ -8315,7 +8316,7 @@ STABLE LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
         -- The manual recommends these, or they only report.
         o.name = ANY ('{fence.fence_protect, fence.fence_unprotect, fence.fence_protect_columns,'
               ' fence.fence_protect_mode, fence.fence_override, fence.fence_test_reset,'
-              ' fence.fence_doctor, fence.fence_verify}')
+              ' fence.fence_sweep, fence.fence_doctor, fence.fence_verify}')
           OR (o.name, a.privilege_type) = ('fence.fence_grants', 'SELECT')
           OR (o.name, a.privilege_type) = ('fence_internal.entry', 'INSERT')
             AND fence_internal.is_extension() AS is_usual,
@@ -8391,6 +8392,46 @@ $$;
 COMMENT ON FUNCTION fence_internal.grant_faults() IS
 'Returns fence_doctor findings about privileges on Fence''s administrative functions and internal'
 ' objects';
+-- What fence_doctor finds of keys that pile up. SQLite's doctor_keys.cc has the same rule.
+
+-- It reads about 256 pages of records, however many there are.
+CREATE OR REPLACE FUNCTION fence_internal.idle_key_faults()
+RETURNS TABLE(kind text, object text, detail text, repair text)
+STABLE LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+DECLARE
+  samples pg_catalog.numeric := pg_relation_size('fence_internal.record') / (256 * 8192.0);
+BEGIN
+  IF samples < 4 THEN  -- too small for so many keys
+    RETURN;
+  END IF;
+  -- Each LIMIT keeps the planner from reading a whole table for a join.
+  RETURN QUERY
+  SELECT 'keys_idle', format('namespace %s', n.namespace) COLLATE "default",
+    round(n.idle * samples, -4)::text,
+    CASE WHEN n.claimed
+      THEN '-- none: keys of this namespace are claimed at chosen epochs, which a higher floor'
+        ' could refuse'
+      ELSE '-- remove them with "fence sweep", unless the application chooses epochs in this'
+        ' namespace: the raised floor refuses low ones' END
+  FROM (SELECT r.namespace, bool_or(r.epoch >= 0 AND h.at IS NULL) AS claimed,
+      count(*) FILTER (WHERE h.at < now() - interval '7 days' AND r.trimmed < 0
+        AND (SELECT true FROM fence_internal.entry AS e
+          WHERE (e.namespace, e.key) = (r.namespace, r.key) LIMIT 1) IS NULL
+        AND (SELECT true FROM fence_internal.value AS v
+          WHERE (v.namespace, v.key) = (r.namespace, r.key) AND v.value IS NOT NULL
+            AND v.name <> ALL (
+              '{fence.tick, fence.attempted, fence.finished, fence.skipped, fence.step}')
+          LIMIT 1) IS NULL) AS idle
+    FROM fence_internal.record AS r TABLESAMPLE SYSTEM (100 / samples) REPEATABLE (0)
+    LEFT JOIN LATERAL (SELECT one.at FROM fence_internal.handover AS one
+      WHERE (one.namespace, one.key, one.epoch) = (r.namespace, r.key, r.epoch) LIMIT 1) AS h
+      ON true
+    GROUP BY r.namespace) AS n
+  -- Below 100,000 by the sample's error. A few rows of a huge table prove nothing.
+  WHERE n.idle * samples >= 85000 AND n.idle >= 10;
+END $$;
+COMMENT ON FUNCTION fence_internal.idle_key_faults() IS
+'Returns fence_doctor findings about namespaces with many old keys that hold no data';
 
 -- tgtype: 1 is FOR EACH ROW, 2 BEFORE, 4 INSERT, 8 DELETE, 16 UPDATE and 32 TRUNCATE.
 CREATE OR REPLACE FUNCTION fence_internal.own_table_faults()
@@ -8642,7 +8683,7 @@ DECLARE
   finder pg_catalog.text;
 BEGIN
   FOREACH finder IN ARRAY '{own_table, tool, protection, database, session, eviction, setting,'
-    ' replication, failover, writer, privilege, role_setting, owner, grant}'::text[]
+    ' replication, failover, writer, privilege, role_setting, owner, grant, idle_key}'::text[]
   LOOP
     BEGIN
       RETURN QUERY EXECUTE format('SELECT * FROM fence_internal.%s_faults()', finder);
@@ -8808,6 +8849,11 @@ COMMENT ON FUNCTION fence.fence_purge(text, bigint) IS
   ' floor, above which every new key must be claimed. It must run outside a transaction block, and'
   ' if any session is waiting for a record lock in this scope, all record lock waits end with'
   ' ZF016.';
+COMMENT ON FUNCTION fence.fence_sweep(text, bigint, text, boolean) IS
+'Examines the 250 keys that follow after (NULL at first), removes those that hold no data and have'
+  ' been free for older_than_ms, and raises the namespace''s floor to their epochs. With jobs, it'
+  ' also removes the keys of jobs that have no interval. Returns {"removed", "next"}; commit, and'
+  ' pass next as after until it is null.';
 COMMENT ON FUNCTION fence.fence_reset(text, text, bigint) IS 'Requires the extension (ZF012).';
 COMMENT ON VIEW fence.fence_namespaces IS 'Namespaces that were configured or purged. floor is the'
   ' highest epoch of any purged key.';

@@ -59,6 +59,19 @@ LAYERS = {
     "step_savepoint": {"RETURNING top + ((a.xmin::text::bigint - top) & 4294967295)":
                        "RETURNING top"},
     "steps_stand": {"NOT IN ('committed', 'open here')": "IS NULL"},
+    "sweep_acquired": {"r.epoch IS DISTINCT FROM h.epoch THEN NULL": "false THEN NULL"},
+    "sweep_deletion_age": {"(r.deleted_at, clock_timestamp()) < age_ms": "(now(), now()) < 0"},
+    "sweep_epoch_bound": {"WHEN r.epoch > extract(": "WHEN 0 > extract("},
+    "sweep_floor": {"fence_internal.raise_floor(me.ns, highest,": "ROW("},
+    "sweep_handover_age": {"(h.at, clock_timestamp()) < age_ms": "(now(), now()) < 0"},
+    "sweep_keeps_intervals": {"jobs AND v.name IN (": "jobs AND v.name IN ('fence.started',"},
+    "sweep_keeps_logs": {"WHEN fence_internal.log_end(r) >= 0 THEN NULL": ""},
+    "sweep_keeps_values": {"WHEN fence_internal.has_values(r, jobs) THEN NULL": ""},
+    "sweep_lease_age": {"WHEN fence_internal.ms_since_lease(r) < age_ms THEN NULL": ""},
+    "sweep_rechecks": {"CONTINUE WHEN fence_internal.sweepable_epoch(":
+                       "CONTINUE WHEN false AND fence_internal.sweepable_epoch("},
+    "sweep_renewer": {"RETURN FOUND OR fence_internal.try_lock_lease(me, 1);": "RETURN true;"},
+    "sweep_unused": {"WHEN fence_internal.has_holders(r.holder) THEN NULL": ""},
 }
 
 

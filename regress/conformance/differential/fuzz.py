@@ -59,6 +59,8 @@ def outcome(expected):
     """In a word: a code, or what kind of success."""
     if isinstance(expected, Refused):
         return expected.code
+    if isinstance(expected, dict) and "removed" in expected:
+        return "some" if expected["removed"] else "none"
     if isinstance(expected, dict):
         return "owned" if expected.get("owned", True) else expected.get("code", "waits")
     if isinstance(expected, bool):

@@ -71,6 +71,8 @@ def test_what_needs_all_keys_is_refused_rather_than_answered_in_part(cluster):
                       "SELECT fence.fence_namespace_set('n', 'required', shard_space => 'space')"):
         with pytest.raises(psycopg.Error, match="cannot read keys from all nodes"):
             cluster.at_key().execute(statement)
+    with pytest.raises(psycopg.Error, match="cannot sweep"):
+        cluster.at_key().execute("SELECT fence.fence_sweep('n', 0, NULL)")
 
 
 def test_guards_stand_on_the_shards(cluster):

@@ -111,6 +111,7 @@ INSTANTIATE_TEST_SUITE_P(Case, DoctorUnderAuthorizer, ::testing::ValuesIn(repair
 TEST(DoctorCoverage, every_kind_has_a_case) {
   // These depend on the version of SQLite: see tools/test_builds.py.
   std::set<Weakness> met = {Weakness::wal_reset, Weakness::defensive_blind};
+  met.insert(Weakness::keys_idle);  // see test_doctor_keys.py
   for (const DoctorCase& one : doctor_cases()) met.insert(one.kind);
   for (const WeaknessRule& rule : weakness_rules) {
     EXPECT_EQ(met.count(rule.kind), 1u) << rule.problem;

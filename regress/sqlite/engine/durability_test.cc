@@ -77,6 +77,7 @@ TEST_P(Durability, calls_that_are_a_transaction_of_their_own_are_flushed_as_a_cl
       "SELECT fenced_delete('n', 'gone', 1, " + owner,
       "SELECT fenced_publish('n', 'mine', 1, " + quoted(w1) + ", 'n', 'staged', 1)",
       "SELECT fence_purge('n', 0)",
+      "SELECT fence_sweep('n', 0, NULL)",
       "SELECT fence_reset('n', 'mine', 0)",
   };
   for (const std::string& statement : calls) {
