@@ -6,7 +6,7 @@ from databases import Refused, decoded, open_database
 from stress.stress_oracle import SWEPT, payload
 from stress.stress_workloads import Owner, Writer
 
-HOUR, SHORT_LEASE_MS = 3_600_000, 100
+HOUR = 3_600_000
 STANDINGS = ["renewed", "renewed in a batch", "has a value", "in a transaction", SWEPT]
 
 
@@ -24,15 +24,19 @@ class Sweeper(Writer):
 class Tenant(Writer):
     EXPECTED = {"ZF003", "55P03"}  # ZF003: the sweep came first
     stalls = 0
+    lease_ms = 100  # grows until this machine can assert a key within it
 
     def failed(self, code):
         self.stalls += code == "55P03"  # the key may have kept its lease or value
 
     def step(self):
-        self.random.choice([self.renew, self.renew_in_batch, self.put, self.abandon] * 3
+        self.random.choice([self.renew, self.renew_in_batch, self.put, self.abandon] * 2
                            + [self.outlast_lease])()
 
-    def acquire(self, lease_ms=0):
+    def acquire(self, lease_ms=None):
+        """Without a lease the owner races with the sweeps, and on a busy machine seldom wins."""
+        if lease_ms is None:
+            lease_ms = self.random.choice([0, 0, self.lease_ms])
         key = f"k{self.seed}.{self.stalls}"
         taken = decoded(self.call("fence_acquire", key, lease_ms, HOUR))
         owner = Owner(key, int(taken["epoch"]), taken["writer"])
@@ -85,20 +89,22 @@ class Tenant(Writer):
         self.call("fenced_put", *owner, "v", b"v")
         self.write(owner, "has a value")
         self.call("fenced_remove", *owner, "v")
+        self.call("fence_release", *owner)
 
     def outlast_lease(self):
-        owner = self.acquire()
-        leased_until = time.monotonic() + 0.9 * SHORT_LEASE_MS / 1000
-        self.call("fence_renew", *owner, SHORT_LEASE_MS)
+        lease_ms, self.lease_ms = self.lease_ms, 2 * self.lease_ms
+        leased_until = time.monotonic() + 0.9 * lease_ms / 1000
+        owner = self.acquire(lease_ms)
         self.begin(owner)
         if time.monotonic() < leased_until:  # otherwise a sweep may already have decided
-            time.sleep(1.2 * SHORT_LEASE_MS / 1000)
+            self.lease_ms = lease_ms
+            time.sleep(1.2 * lease_ms / 1000)
             self.write(owner, "in a transaction", begun=True)
         else:
             self.db.rows("ROLLBACK")
 
     def abandon(self):
-        owner = self.acquire()
+        owner = self.acquire(0)
         self.linger()
         if not self.db.rows("SELECT 1 FROM oplog_metadata WHERE namespace = 'stress' AND key = ?",
                             owner.key):

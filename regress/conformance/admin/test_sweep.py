@@ -80,7 +80,7 @@ def test_the_age_of_a_lease_restarts_in_a_copy(database, place, tmp_path):
 
 @ON_POSTGRESQL
 def test_the_age_of_a_lease_restarts_at_a_promotion(make_place):
-    place = make_place(conf={})
+    place = make_place(conf={"restore_command": "false"})
     with contextlib.closing(open_database(place)) as database:
         acquire(database, lease_ms=LEASE_MS)
     grow_old()
@@ -129,7 +129,7 @@ def test_a_role_needs_execute_and_sweeps_only_what_it_may_write(database, place)
     role = "sweeper_" + one(database, "SELECT current_database()")
     place.server.sql(f"CREATE ROLE {role} LOGIN")
     database.call("fence_grant_writer", role, "n")
-    database.call("fence_grant_reader", role, "m")
+    database.call("fence_grant_reader", role)
     acquire(database)
     with contextlib.closing(open_database(("postgresql", f"{place[1]} user={role}"))) as sweeper:
         with pytest.raises(psycopg.errors.InsufficientPrivilege):
@@ -184,23 +184,30 @@ def test_a_key_stays_that_changes_after_the_sweep_has_chosen_it(database, connec
 
 
 @ON_POSTGRESQL
-def test_behind_a_paused_sweep_only_a_rising_floor_is_waited_for(database, connect):
-    for key in "abbzz":
-        acquire(database, key, 0)
-    assert decoded(database.call("fence_sweep", "n", 0, "b"))["removed"] == 1  # the floor is 2
-    for key in "cz":
+def test_commits_are_locked_out_only_if_the_floor_rises(database, connect):
+    for key in "ab":
         acquire(database, key)
-    user = connect()
-    user.rows("BEGIN")
-    user.rows("SELECT FROM fence_internal.record WHERE key = 'c' FOR UPDATE")
+    database.call("fence_sweep", "n", 0, "a")
+    committer = connect()
+    committer.rows("BEGIN")
+    committer.rows("LOCK fence_internal.namespace IN ROW SHARE MODE")
     database.rows("SET fence.commit_wait = 100")
-    with paused_sweep(connect, "SELECT fence_sweep('n', 0, 'c'), pg_advisory_xact_lock(1)",
+    assert sweep(database) == 1
+    acquire(database)
+    with pytest.raises(psycopg.errors.LockNotAvailable):
+        sweep(database)
+
+
+@ON_POSTGRESQL
+def test_behind_a_paused_sweep_another_gives_up_and_removes_nothing(database, connect):
+    for key in "ab":
+        acquire(database, key)
+    database.rows("SET fence.commit_wait = 100")
+    with paused_sweep(connect, "SELECT fence_sweep('n', 0, 'a'), pg_advisory_xact_lock(1)",
                       "SELECT pg_advisory_xact_lock(1)"):
-        assert sweep(database) == 2
-        user.rows("ROLLBACK")
         with pytest.raises(psycopg.errors.LockNotAvailable):
             sweep(database)
-    assert (keys(database), sweep(database)) == (["c"], 1)
+    assert keys(database) == ["a"]
 
 
 @ON_POSTGRESQL

@@ -11,6 +11,8 @@ TABLES = "record", "handover", "entry", "value"
 
 @pytest.fixture(name="edit")
 def editor_of_tables(server, edition):
+    server = getattr(server, "provider", server)
+
     def switch(how):
         return "".join(f"ALTER TABLE fence_internal.{table} {how} TRIGGER guard_rows;"
                        for table in TABLES if edition == "extension")
