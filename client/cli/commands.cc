@@ -109,7 +109,7 @@ const std::vector<Flag> flags = {
     {"url", 'd', "URL", "sqlite:PATH or postgresql://HOST/DB (default: FENCE_URL)"},
     {"json", 'j', "", "print JSON, with epochs and idx as decimal strings"},
     {"timeout", 't', "TIME", "statement timeout (default: 30s; verify: 24h)"},
-    {"limit", 'n', "N", "rows per table (default: all; history 50, tail 10, top 8)"},
+    {"limit", 'n', "N", "rows per table (default: all; status 100, history 50, tail 10, top 8)"},
     {"all", 'A', "", "list every key and job, also keys without an owner"},
     {"since", 'a', "TIME", "only the last TIME"},
     {"timeline", 'g', "", "draw a lane for each label"},

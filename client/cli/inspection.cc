@@ -100,7 +100,8 @@ Exit verify(const Arguments& arguments) {
   const Section findings = findings_of("verifying", database, sql, names);
   if (findings.result.rows.empty() && !names[0].is_null() &&
       Views(arguments, 1).keys().result.rows.empty()) {
-    throw ProgrammingError("no matching key to verify; hint: run `fence status` to list the keys");
+    throw ProgrammingError(
+        "no matching key to verify; hint: run `fence status --all` to list the keys");
   }
   return show_findings(findings, arguments);
 }

@@ -117,8 +117,8 @@ Exit tail(const Arguments& arguments) {
                    {ns, key});
   if (last.rows.empty() && !arguments.has("follow")) {
     throw ProgrammingError(
-        "key does not exist; hint: run `fence status` to list the keys, or pass --follow to wait "
-        "for it");
+        "key does not exist; hint: run `fence status --all` to list the keys, or pass --follow to "
+        "wait for it");
   }
   const int64_t end = last.rows.empty() ? -1 : last.value().integer();
   // Counts entries, because idx can have gaps. No payload is read.

@@ -57,9 +57,10 @@ def test_pg_cron_sweeps_the_keys_of_yesterday(kind, workers):
                 db.execute(sql)
             for key in range(300):
                 db.execute("SELECT fence.fence_acquire('wallets', %s::text, 0)", [key])
-            db.execute("""SET session_replication_role = replica;
+            db.execute("""ALTER TABLE fence_internal.handover DISABLE TRIGGER ALL;
                 UPDATE fence_internal.handover
-                SET at = at - interval '1 hour' * CASE key WHEN '7' THEN 23 ELSE 25 END""")
+                SET at = at - interval '1 hour' * CASE key WHEN '7' THEN 23 ELSE 25 END;
+                ALTER TABLE fence_internal.handover ENABLE TRIGGER ALL""")
         server.sql("CREATE EXTENSION pg_cron; GRANT USAGE ON SCHEMA cron TO sweeper;"
                    " SET ROLE sweeper;" + cron_job(GUIDE) + "RESET ROLE; UPDATE cron.job SET"
                    f" schedule = '@reboot', nodename = '{server.folder}', nodeport = {server.port}")
