@@ -1,8 +1,10 @@
 """Holds a page's `fence sweep` line to the keys that its program has left."""
+import json
 import re
+import subprocess
 
 import transcript
-from client.command import answer
+import variant
 from pgserver import url_of
 from program import LONGEST, wait_until
 
@@ -19,11 +21,12 @@ def check_sweep(page, namespace, db):
     """As printed, the line spares the keys, which are young. With no age, it removes them all."""
     text = (transcript.TOP / page).read_text(encoding="utf-8")
     line, = set(re.findall(rf"fence (sweep {namespace} [^`\n]+)", text))
-    url = url_for(db)
+    command = variant.built("client/fence"), "--json", "--url", url_for(db)
 
-    def keys_after(words):
-        answer(f"{words} --url {url}")
-        return answer(f"status {namespace} --url {url}")["keys"]
+    def keys_after(sweep):
+        subprocess.run([*command, *sweep.split()], timeout=LONGEST, check=True)
+        status = subprocess.check_output([*command, "status", namespace], timeout=LONGEST)
+        return json.loads(status)["keys"]
 
     assert keys_after(line)
     # The program may not have released its last key yet.
