@@ -58,8 +58,8 @@ class Tenant(Writer):
         try:
             if not begun:
                 self.begin(owner)
-            self.db.rows("INSERT INTO work VALUES (?, ?, ?, ?)", owner.key, owner.epoch, owner.epoch,
-                         payload(owner.epoch, owner.epoch))
+            self.db.rows("INSERT INTO work VALUES (?, ?, ?, ?)", owner.key, owner.epoch,
+                         owner.epoch, payload(owner.epoch, owner.epoch))
             self.db.rows("COMMIT")
         except Refused:
             self.note("wrote", owner.key, owner.epoch, standing, False)
@@ -92,12 +92,12 @@ class Tenant(Writer):
         self.call("fence_release", *owner)
 
     def outlast_lease(self):
-        lease_ms, self.lease_ms = self.lease_ms, 2 * self.lease_ms
+        lease_ms, self.lease_ms = self.lease_ms, min(2 * self.lease_ms, 3200)
         leased_until = time.monotonic() + 0.9 * lease_ms / 1000
         owner = self.acquire(lease_ms)
         self.begin(owner)
         if time.monotonic() < leased_until:  # otherwise a sweep may already have decided
-            self.lease_ms = lease_ms
+            self.lease_ms = max(lease_ms // 2, 100)
             time.sleep(1.2 * lease_ms / 1000)
             self.write(owner, "in a transaction", begun=True)
         else:

@@ -124,6 +124,16 @@ def test_a_key_stays_while_a_transaction_uses_it(database, connect):
         assert sweep(database) == 1, use
 
 
+@ON_POSTGRESQL
+def test_a_claim_that_is_too_large_for_the_lock_table_is_not_waited_for(database, connect):
+    database.rows("SELECT fence_release({owner})".format(**acquire(database, "0")))
+    user = connect()
+    with user.connection.transaction():
+        user.call("oplog_metadata_upsert_many", "n",
+                  json.dumps([{"key": str(n), "epoch": 2} for n in range(5000)]), WRITER)
+        assert sweep(database) == 0
+
+
 @NOT_ON_SQLITE
 def test_a_role_needs_execute_and_sweeps_only_what_it_may_write(database, place):
     role = "sweeper_" + one(database, "SELECT current_database()")
@@ -146,7 +156,8 @@ def test_a_waiter_for_a_record_lock_keeps_waiting(database, connect):
     database.call("delegation_grant", "n", "k", WRITER, 300_000, 0)
     acquire(database)
     with ThreadPoolExecutor() as pool:
-        waiter = pool.submit(connect().call, "delegation_grant", "n", "k", new_writer(), 1000, 30000)
+        waiter = pool.submit(connect().call, "delegation_grant", "n", "k", new_writer(), 30_000,
+                             30_000)
         wait_until(lambda: waiter.done() or database.rows("SELECT 1 FROM delegation_waiters"))
         assert sweep(database) == 1
         database.call("delegation_release_all", WRITER)
@@ -211,6 +222,7 @@ def test_behind_a_paused_sweep_another_gives_up_and_removes_nothing(database, co
 
 
 @ON_POSTGRESQL
+@pytest.mark.with_asserts
 def test_a_key_goes_whole_or_not_at_all(database, connect):
     owner = acquire(database, lease_ms=HOUR)["owner"]
     database.rows(f"SELECT fence_finish({owner}, '9/')")
