@@ -181,6 +181,11 @@ CREATE TABLE fence_internal.lease(
   renewed_at timestamptz NOT NULL, length_ms bigint NOT NULL,
   PRIMARY KEY (namespace, key)) WITH (fillfactor = 70);
 END IF;
+IF old_version < '{0,6,0}' THEN
+-- A backward scan returns merged entries oldest first; see fence_candidates. No call waits for
+-- this statement's lock.
+ALTER INDEX fence_internal.lease_pkey SET (deduplicate_items = off);
+END IF;
 
 IF old_version < '{0,3,0}' THEN
 -- The latest acquire, campaign, release or depose of each key. Valid while the record has this
@@ -1047,7 +1052,8 @@ END IF;
 --   holder   shared     an assertion                  lets a successor find it, and blocks nothing
 --   owner    exclusive  a trim, put or expected_last  orders the sessions of one owner
 --   ticket   shared     a waiter in fence_acquire     shows its place in the queue
---   waiting  shared     the same                      shows that there is a queue
+--            exclusive  the next one, for an instant  waits until that place is left
+--   waiting  shared     a waiter in fence_acquire     shows that there is a queue
 --   turn     shared     the same                      shows that no earlier campaign is left
 --   deadline shared     an acquire or depose          shows until when it is not evicted
 --   renewing shared     fence_renew_many              shows that it may hold rows of leases
@@ -1271,6 +1277,15 @@ RETURN least(fence_internal.setting_ms('commit_wait'),
 CREATE OR REPLACE FUNCTION fence_internal.held_by(pids integer[]) RETURNS text STABLE LANGUAGE sql
 RETURN '; it is held by process ' || nullif(array_to_string(pids, ', '), '');
 
+-- After a caught lock_timeout. If both timeouts are pending, the server reports only the earlier.
+CREATE OR REPLACE FUNCTION fence_internal.check_statement_timeout(began timestamptz)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  IF clock_timestamp() - began > nullif(current_setting('statement_timeout')::interval, '0') THEN
+    RAISE query_canceled USING MESSAGE = 'canceling statement due to statement timeout';
+  END IF;
+END $$;
+
 -- One attempt to lock the key for a 'claim' at a chosen epoch, another call that must 'take' it, a
 -- 'release' or a 'commit'. Callers repeat it, and check in between that they are not superseded, so
 -- that they never evict their successor. An attempt that times out loses its place in the lock's
@@ -1330,13 +1345,7 @@ BEGIN
     PERFORM set_config('lock_timeout', callers_timeout, true);
     RETURN true;
   EXCEPTION WHEN lock_not_available THEN
-    -- If both timeouts are pending, the server reports only the earlier one.
-    IF takes
-      AND clock_timestamp() - statement_timestamp()
-        > nullif(current_setting('statement_timeout')::interval, '0')
-    THEN
-      RAISE query_canceled USING MESSAGE = 'canceling statement due to statement timeout';
-    END IF;
+    PERFORM fence_internal.check_statement_timeout(statement_timestamp()) WHERE takes;
     RETURN false;
   END;
 END $$;
@@ -3355,6 +3364,90 @@ BEGIN
     DO UPDATE SET epoch = excluded.epoch, label = excluded.label, since = excluded.since;
   END IF;
 END $$;
+-- The queue of the callers of fence_acquire. Each holds a numbered lock, its ticket, until its
+-- transaction ends.
+
+-- Two callers that arrive at once may share a number. The lock is only tried, because a third may
+-- already be waiting for it.
+CREATE OR REPLACE FUNCTION fence_internal.take_ticket(me fence_internal.claimant,
+  OUT ticket integer)
+LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM pg_advisory_xact_lock_shared(fence_internal.waiting_lock(me.ns, me.key));
+  ticket := (SELECT coalesce(max(l.ticket), 0) FROM fence_internal.lock AS l
+    WHERE l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key));
+  LOOP
+    ticket := ticket + 1;
+    EXIT WHEN pg_try_advisory_xact_lock_shared(fence_internal.queue(me.ns, me.key), ticket);
+  END LOOP;
+END $$;
+
+-- The ticket of the nearest earlier waiter, or NULL. One that has the key keeps its ticket until it
+-- commits, and counts as gone, so that the next one evicts it if it is paused. Its deadline lock
+-- tells it from one that has the key's lock only for an attempt.
+CREATE OR REPLACE FUNCTION fence_internal.earlier_ticket(me fence_internal.claimant,
+  own_ticket integer)
+RETURNS integer LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN (SELECT max(waiter.ticket) FROM (
+      SELECT max(l.ticket)
+        FILTER (WHERE l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key)
+          AND l.ticket < coalesce(own_ticket, 2147483647))
+      FROM fence_internal.lock AS l GROUP BY l.pid
+      HAVING NOT (bool_or(l.id = fence_internal.key_lock(me.ns, me.key))
+        AND bool_or(l.id >> 40 = fence_internal.deadline_lock(0) >> 40))) AS waiter(ticket));
+END $$;
+
+CREATE OR REPLACE FUNCTION fence_internal.is_first(me fence_internal.claimant, own_ticket integer)
+RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN (fence_internal.own_assertion(me)).key IS NOT NULL
+    OR fence_internal.earlier_ticket(me, own_ticket) IS NULL;
+END $$;
+
+-- Whether a later caller of fence_acquire has no campaign ahead of it. The campaigns then wait for
+-- that one, and it waits for this one.
+CREATE OR REPLACE FUNCTION fence_internal.later_has_turn(me fence_internal.claimant,
+  own_ticket integer)
+RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN NOT fence_internal.is_free(fence_internal.turn_lock(me.ns, me.key))
+    AND EXISTS (
+      SELECT FROM fence_internal.lock AS l GROUP BY l.pid
+      HAVING bool_or(l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key)
+          AND l.ticket > own_ticket)
+        AND bool_or(l.id = fence_internal.turn_lock(me.ns, me.key)));
+END $$;
+
+-- Whether this session has written, or has locked a row, a table or an advisory lock of the
+-- application. The key's owner may need that, and a wait for a ticket would complete a deadlock.
+CREATE OR REPLACE FUNCTION fence_internal.may_block_owner() RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN pg_current_xact_id_if_assigned() IS NOT NULL
+    OR EXISTS (
+      SELECT FROM pg_locks AS l
+      WHERE l.pid = pg_backend_pid() AND CASE l.locktype
+        WHEN 'advisory' THEN l.mode = 'ExclusiveLock'
+        WHEN 'relation' THEN l.mode NOT IN ('AccessShareLock', 'RowShareLock', 'RowExclusiveLock')
+        END);
+END $$;
+
+-- Returns true as soon as nobody has the ticket. It gives up after at most most_ms, and early
+-- enough to evict a winner that has paused, and to stay below the usual deadlock_timeout.
+CREATE OR REPLACE FUNCTION fence_internal.await_ticket(me fence_internal.claimant, ticket integer,
+  most_ms bigint)
+RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM set_config('lock_timeout',
+    greatest(1, least(most_ms, fence_internal.setting_ms('evict_after'), 500))::text, true);
+  PERFORM pg_advisory_xact_lock(fence_internal.queue(me.ns, me.key), ticket);
+  RAISE no_data_found;  -- only a rollback releases the lock
+EXCEPTION
+  WHEN no_data_found THEN
+    RETURN true;
+  WHEN lock_not_available OR deadlock_detected THEN
+    RETURN false;
+END $$;
 -- Taking a key without being told an epoch, and fence_acquire, which waits to do so.
 
 -- [no search_path]
@@ -3475,35 +3568,6 @@ EXCEPTION WHEN lock_not_available THEN
   RETURN false;
 END $$;
 
--- Whether no earlier caller of fence_acquire is left. One that has the key keeps its ticket until
--- it commits, and counts as gone, so that the next one evicts it if it is paused. Its deadline lock
--- tells it from one that has the key's lock only for an attempt.
-CREATE OR REPLACE FUNCTION fence_internal.is_first(me fence_internal.claimant, own_ticket integer)
-RETURNS boolean LANGUAGE plpgsql AS $$
-BEGIN
-  RETURN (fence_internal.own_assertion(me)).key IS NOT NULL
-    OR NOT EXISTS (
-      SELECT FROM fence_internal.lock AS l GROUP BY l.pid
-      HAVING bool_or(l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key)
-          AND l.ticket < coalesce(own_ticket, 2147483647))
-        AND NOT (bool_or(l.id = fence_internal.key_lock(me.ns, me.key))
-          AND bool_or(l.id >> 40 = fence_internal.deadline_lock(0) >> 40)));
-END $$;
-
--- Whether a later caller of fence_acquire has no campaign ahead of it. The campaigns then wait for
--- that one, and it waits for this one.
-CREATE OR REPLACE FUNCTION fence_internal.later_has_turn(me fence_internal.claimant,
-  own_ticket integer)
-RETURNS boolean LANGUAGE plpgsql AS $$
-BEGIN
-  RETURN NOT fence_internal.is_free(fence_internal.turn_lock(me.ns, me.key))
-    AND EXISTS (
-      SELECT FROM fence_internal.lock AS l GROUP BY l.pid
-      HAVING bool_or(l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key)
-          AND l.ticket > own_ticket)
-        AND bool_or(l.id = fence_internal.turn_lock(me.ns, me.key)));
-END $$;
-
 -- How much longer an acquire waits. While left_ms is 0, another claim is waited for until a paused
 -- one would have been evicted.
 CREATE OR REPLACE FUNCTION fence_internal.patience_ms(began timestamptz, wait_ms bigint,
@@ -3530,6 +3594,9 @@ DECLARE
   left_ms bigint;
   ahead bigint := 1;  -- campaigns; once none is left, the line is not read again
   has_turn boolean;
+  blocks boolean := false;  -- on a ticket; whoever is first once stays so
+  earlier integer;          -- that ticket, while it is known to be a waiter's
+  polls_since pg_catalog.timestamptz := began;
   attempt pg_catalog.record;
 BEGIN
   IF due_ms IS NOT NULL THEN  -- the caller keeps its place, which its locks show
@@ -3566,7 +3633,7 @@ BEGIN
     has_turn := left_ms = 0 AND (coalesce(ahead, 0) = 0 OR fence_internal.later_has_turn(me, ticket)
       OR (SELECT a.claimed OR a.released OR a.lease_ms > 0
         FROM fence_internal.own_assertion(me) AS a) IS TRUE);
-    IF has_turn
+    IF has_turn AND earlier IS NULL
       AND (fence_internal.is_free(fence_internal.waiting_lock(me.ns, me.key))
         OR fence_internal.is_first(me, ticket))
     THEN
@@ -3596,21 +3663,34 @@ BEGIN
         jsonb_build_object('n', left_ms, 'remaining_ms', left_ms,
           'label', CASE WHEN left_ms > 0 THEN fence_internal.owners_label(r) END));
     ELSIF ticket IS NULL THEN
-      PERFORM pg_advisory_xact_lock_shared(fence_internal.waiting_lock(me.ns, me.key));
-      ticket := (SELECT coalesce(max(l.ticket), 0) + 1 FROM fence_internal.lock AS l
-        WHERE l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key));
-      PERFORM pg_advisory_xact_lock_shared(fence_internal.queue(me.ns, me.key), ticket);
+      ticket := fence_internal.take_ticket(me);
+      blocks := ticket > 1 AND rest IS NULL AND NOT fence_internal.may_block_owner();
     ELSIF fence_internal.ms_since(told) >= 1000 THEN
       -- Only a failed send tells a function that its client has gone. Such a waiter would keep the
       -- key idle for a whole lease.
       RAISE NOTICE 'fence_acquire is waiting for the key';
       told := clock_timestamp();
     END IF;
-    -- Nothing can wake a function, so it polls, less often the longer it has waited.
-    PERFORM CASE WHEN coalesce(ahead, 0) = 0
-        THEN pg_advisory_xact_lock_shared(fence_internal.turn_lock(me.ns, me.key)) END,
-      pg_sleep(least(CASE WHEN has_turn OR left_ms > 0 THEN greatest(left_ms, 2) END, patience_ms,
-        2 + fence_internal.ms_since(began) / 10, 50) / 1000.0);
+    IF coalesce(ahead, 0) = 0 THEN
+      PERFORM pg_advisory_xact_lock_shared(fence_internal.turn_lock(me.ns, me.key));
+      -- After wait_ms it polls, so that it is refused as soon as the key has an owner.
+      earlier := CASE WHEN blocks AND fence_internal.ms_since(began) < wait_ms
+        THEN coalesce(earlier, fence_internal.earlier_ticket(me, ticket)) END;
+      blocks := earlier IS NOT NULL;
+    END IF;
+    IF earlier IS NULL THEN
+      -- Nothing can wake it, so it polls, less often the longer it has done so.
+      PERFORM pg_sleep(least(CASE WHEN has_turn OR left_ms > 0 THEN greatest(left_ms, 2) END,
+        patience_ms, 2 + fence_internal.ms_since(polls_since) / 10, 50) / 1000.0);
+    ELSIF fence_internal.await_ticket(me, earlier, wait_ms - fence_internal.ms_since(began))
+      OR fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key))
+    THEN
+      earlier := NULL;
+      polls_since := clock_timestamp();
+    END IF;
+    IF blocks THEN
+      PERFORM fence_internal.check_statement_timeout(began);
+    END IF;
     IF rest IS NOT NULL THEN
       locked := false;
       RETURN;
@@ -6192,21 +6272,37 @@ IF old_version < '{0,6,0}' THEN
 -- A new term restarts the leases of dead members too, and their fleet would leave shards to them.
 -- So a member needs a claim at this site, and a lease that runs without the restart. A live member
 -- that is not listed takes its key again.
+--
+-- An old snapshot keeps every version of a lease, and the newest is usually the last in the index.
+-- With "=" the planner would scan forward. The series makes it prefer the plan with the earliest
+-- first row, where it would otherwise read and sort all versions.
 CREATE OR REPLACE VIEW fence.fence_candidates WITH (security_barrier) AS
 SELECT * FROM (
-  SELECT r.namespace, r.key, 0::bigint AS "position", h.label, h.at AS since, r.epoch
-  FROM fence_internal.record AS r
-  JOIN fence_internal.lease AS l USING (namespace, key, epoch)
-  LEFT JOIN fence_internal.handover AS h USING (namespace, key, epoch),
-    fence_internal.term_began AS t
-  WHERE r.writer IS NOT NULL AND r.deleted_at IS NULL
-    AND fence_internal.ms_left(l, t.last_value) > 0
-    AND (r.key ^@ 'member/' AND (fence_internal.ms_since(l.renewed_at) >= l.length_ms
-      OR r.site <> (SELECT fence_internal.site_of_primary()))) IS NOT TRUE
-  UNION ALL
-  SELECT namespace, key, row_number() OVER (PARTITION BY namespace, key ORDER BY since),
-    label, since, NULL
-  FROM fence_internal.places()
+  SELECT namespace, key, "position", label, since, epoch FROM (
+    SELECT r.namespace, r.key, 0::bigint AS "position", h.label, h.at AS since, r.epoch,
+      false AS waits
+    FROM fence_internal.record AS r
+    CROSS JOIN LATERAL (
+        SELECT l, generate_series(1, 1000) FROM fence_internal.lease AS l
+        WHERE l.namespace = r.namespace AND l.key BETWEEN r.key AND r.key
+        ORDER BY l.key DESC LIMIT 1) AS newest(l)
+    LEFT JOIN LATERAL (
+        SELECT one.label, one.at FROM fence_internal.handover AS one
+        WHERE (one.namespace, one.key, one.epoch) = ((l).namespace, (l).key, (l).epoch)
+        LIMIT 1) AS h
+      ON true,
+      (SELECT (SELECT last_value FROM fence_internal.term_began) OFFSET 0) AS term(began_us)
+    WHERE r.writer IS NOT NULL AND r.deleted_at IS NULL AND (l).epoch = r.epoch
+      AND fence_internal.ms_left(l, term.began_us) > 0
+      AND (r.key ^@ 'member/' AND (fence_internal.ms_since((l).renewed_at) >= (l).length_ms
+        OR r.site <> (SELECT fence_internal.site_of_primary()))) IS NOT TRUE
+    UNION ALL
+    SELECT *, NULL::bigint, true FROM (
+      SELECT namespace, key, row_number() OVER (PARTITION BY namespace, key ORDER BY since),
+        label, since
+      FROM fence_internal.places()) AS waiter) AS candidate
+  -- Always true. It shows the planner that position = 0 needs no waiter.
+  WHERE NOT waits OR "position" > 0
 ) AS shown
 WHERE EXISTS (SELECT FROM fence_internal.readable WHERE namespace = '')
   OR EXISTS (SELECT FROM fence_internal.readable WHERE namespace = shown.namespace);
@@ -6320,7 +6416,7 @@ END $$;
 CREATE OR REPLACE FUNCTION fence_internal.raise_floor(ns text, epoch bigint, wait_ms bigint)
 RETURNS void SET lock_timeout = 1 LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM set_config('lock_timeout', greatest(wait_ms, 1)::text, true);
+  PERFORM set_config('lock_timeout', wait_ms::text, true);
   INSERT INTO fence_internal.namespace AS n SELECT ns, epoch
   WHERE NOT EXISTS (
     SELECT FROM fence_internal.namespace AS one WHERE one.namespace = ns AND one.floor >= epoch)

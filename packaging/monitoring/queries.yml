@@ -15,8 +15,8 @@ fence_database:
 fence_key:
   query: |
     SELECT w.namespace, w.key,
-      (SELECT count(*) FROM fence.fence_leases AS l
-        WHERE l.namespace = w.namespace AND l.key = w.key) AS owned,
+      (SELECT count(*) FROM fence.fence_candidates AS c
+        WHERE c.namespace = w.namespace AND c.key = w.key AND c.position = 0) AS owned,
       coalesce((SELECT s.epoch FROM fence.oplog_status AS s
         WHERE s.namespace = w.namespace AND s.key = w.key), 0) AS epoch
     FROM (SELECT DISTINCT namespace, key FROM public.fence_watched AS one

@@ -21,15 +21,19 @@ namespace {
 enum LeaseColumn { lease_epoch = 2, lease_writer, lease_remaining, lease_waiters };
 constexpr Oid lease_types[] = {TEXTOID, TEXTOID, INT8OID, TEXTOID, INT8OID, INT8OID};
 
-// What is left of the row's lease, or 0 if its owner no longer has the key.
-int64_t find_remaining_ms(const ViewRow& row, const KeyLease& lease, const LeaseClock& clock) {
+// What is left of the row's lease, or 0 if its owner no longer has the key. known: the key's
+// record, if the caller has read it.
+int64_t find_remaining_ms(const ViewRow& row, const KeyLease& lease, const LeaseClock& clock,
+                          const Record* known = nullptr) {
   const Record if_still_owner = {RecordState::live, lease.owner.epoch, lease.owner.writer};
   const int64_t remaining_ms = lease_remaining_ms(if_still_owner, lease, count_from_arrival(clock));
   if (remaining_ms == 0) {
     return 0;
   }
   // Acquirers also wait for the lease of an outdated claim.
-  const Record record = read_record(leading_name_of(row.stored), Reading::glance).ownership();
+  const Record record = known != nullptr
+                            ? *known
+                            : read_record(leading_name_of(row.stored), Reading::glance).ownership();
   return may_release_key(record, lease.owner) ? remaining_ms : 0;
 }
 
@@ -68,10 +72,9 @@ bool is_restarted_member(const ViewRow& row, const KeyLease& lease, const LeaseC
          leading_name_of(row.stored).key.substr(0, prefix.size()) == prefix;
 }
 
-bool fill_owner(const ViewRow& row) {
-  const KeyLease lease = lease_of(row.stored).lease;
+bool fill_owner(const ViewRow& row, const KeyLease& lease, const Record* known) {
   const LeaseClock clock = try_begin_lease_clock();
-  if (is_restarted_member(row, lease, clock) || find_remaining_ms(row, lease, clock) == 0) {
+  if (is_restarted_member(row, lease, clock) || find_remaining_ms(row, lease, clock, known) == 0) {
     return false;
   }
   row.set_number(candidate_position, 0);
@@ -83,6 +86,29 @@ bool fill_owner(const ViewRow& row) {
     }
   }
   return true;
+}
+
+bool fill_owner_of_lease(const ViewRow& row) {
+  return fill_owner(row, lease_of(row.stored).lease, nullptr);
+}
+
+bool fill_owner_of_record(const ViewRow& row) {
+  const StoredRecord stored = record_of(row.stored);
+  const Record record = stored.ownership();
+  if (record.state != RecordState::live) {
+    return false;
+  }
+  const StoredLease found = read_lease(leading_name_of(row.stored));
+  return ItemPointerIsValid(&found.row) &&
+         fill_owner(row, found.lease, stored.changing ? nullptr : &record);
+}
+
+ViewTable owners_from(OwnTable Relations::*source, bool (*fill)(const ViewRow&)) {
+  ViewTable view = {"lease_owners", source, candidate_types, lengthof(candidate_types), 2,
+                    may_read,       fill};
+  view.shows_latest = true;
+  view.on_other_nodes = "fence_candidates";  // which brings their waiters along
+  return view;
 }
 
 // The view numbers the positions.
@@ -135,12 +161,12 @@ ViewTable views::leases() {
   return view;
 }
 
+// A scan of the leases reads every version that an old snapshot keeps, so a search goes through the
+// records, which no renewal changes. But all records may be far more than all leases.
 ViewTable views::owners() {
-  ViewTable view = {
-      "lease_owners", &Relations::lease, candidate_types, lengthof(candidate_types), 2,
-      may_read,       fill_owner};
-  view.shows_latest = true;
-  view.on_other_nodes = "fence_candidates";  // which brings their waiters along
+  static const ViewTable by_record = owners_from(&Relations::record, fill_owner_of_record);
+  ViewTable view = owners_from(&Relations::lease, fill_owner_of_lease);
+  view.if_searched = &by_record;
   return view;
 }
 

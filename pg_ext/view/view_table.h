@@ -77,6 +77,9 @@ struct ViewTable {
   const char* on_other_nodes = nullptr;
   // The other tables that it reads with the query's snapshot.
   std::array<OwnTable Relations::*, 2> also_reads = {};
+  // Optional: takes this one's place in a scan that has a condition on a key column. It shows the
+  // same rows, from another source with the same key.
+  const ViewTable* if_searched = nullptr;
 
   // A standby has no files of an unlogged table.
   bool is_absent() const { return unlogged && RecoveryInProgress(); }

@@ -49,8 +49,15 @@ List* find_cheap_filter(const ForeignScan* plan, ColumnSet expensive) {
   return cheap;
 }
 
-void begin_scan(ForeignScanState* node, int) {
+const ViewTable& choose_view_table(ForeignScanState* node) {
   const ViewTable& view = view_table_of(node->ss.ss_currentRelation);
+  return view.if_searched != nullptr && columns_read_by(plan_of(node)->fdw_exprs, INDEX_VAR) != 0
+             ? *view.if_searched
+             : view;
+}
+
+void begin_scan(ForeignScanState* node, int) {
+  const ViewTable& view = choose_view_table(node);
   const ForeignScan* plan = plan_of(node);
   const auto needed = static_cast<ColumnSet>(list_nth_int(plan->fdw_private, plan_needed_columns));
   TupleTableSlot* slot = node->ss.ss_ScanTupleSlot;

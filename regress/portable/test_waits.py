@@ -102,12 +102,9 @@ def test_a_waiter_whose_attempt_fails_under_the_keys_lock_keeps_its_place(scene)
                   f" SAVEPOINT attempt; SELECT pg_advisory_xact_lock({key})")
     second = scene.connect()
     call = Background(scene.run, second, "SELECT fence.fence_acquire('n', {key}, 0, 60000)")
-
-    def waits_in():
-        return scene.ask("SELECT wait_event FROM pg_stat_activity WHERE pid = %s",
-                         second.info.backend_pid)
-
-    assert wait_until(lambda: {waits_in()} & {"PgSleep", "advisory"}) == {"PgSleep"}
+    awaited = "SELECT max(objsubid) FROM pg_locks WHERE pid = %s AND NOT granted"
+    # A ticket, and not the key's lock.
+    assert wait_until(lambda: scene.ask(awaited, second.info.backend_pid)) == 2
     first.execute("ROLLBACK")
     assert call.get() is None
 

@@ -14,6 +14,7 @@
 \ir lease-clock.sql
 \ir leases.sql
 \ir history.sql
+\ir tickets.sql
 \ir takeover.sql
 \ir campaign.sql
 \ir renew-many.sql

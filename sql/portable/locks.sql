@@ -6,7 +6,8 @@
 --   holder   shared     an assertion                  lets a successor find it, and blocks nothing
 --   owner    exclusive  a trim, put or expected_last  orders the sessions of one owner
 --   ticket   shared     a waiter in fence_acquire     shows its place in the queue
---   waiting  shared     the same                      shows that there is a queue
+--            exclusive  the next one, for an instant  waits until that place is left
+--   waiting  shared     a waiter in fence_acquire     shows that there is a queue
 --   turn     shared     the same                      shows that no earlier campaign is left
 --   deadline shared     an acquire or depose          shows until when it is not evicted
 --   renewing shared     fence_renew_many              shows that it may hold rows of leases
@@ -216,6 +217,15 @@ RETURN least(fence_internal.setting_ms('commit_wait'),
 CREATE FUNCTION fence_internal.held_by(pids integer[]) RETURNS text STABLE LANGUAGE sql
 RETURN '; it is held by process ' || nullif(array_to_string(pids, ', '), '');
 
+-- After a caught lock_timeout. If both timeouts are pending, the server reports only the earlier.
+CREATE FUNCTION fence_internal.check_statement_timeout(began timestamptz)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  IF clock_timestamp() - began > nullif(current_setting('statement_timeout')::interval, '0') THEN
+    RAISE query_canceled USING MESSAGE = 'canceling statement due to statement timeout';
+  END IF;
+END $$;
+
 -- One attempt to lock the key for a 'claim' at a chosen epoch, another call that must 'take' it, a
 -- 'release' or a 'commit'. Callers repeat it, and check in between that they are not superseded, so
 -- that they never evict their successor. An attempt that times out loses its place in the lock's
@@ -274,13 +284,7 @@ BEGIN
     PERFORM set_config('lock_timeout', callers_timeout, true);
     RETURN true;
   EXCEPTION WHEN lock_not_available THEN
-    -- If both timeouts are pending, the server reports only the earlier one.
-    IF takes
-      AND clock_timestamp() - statement_timestamp()
-        > nullif(current_setting('statement_timeout')::interval, '0')
-    THEN
-      RAISE query_canceled USING MESSAGE = 'canceling statement due to statement timeout';
-    END IF;
+    PERFORM fence_internal.check_statement_timeout(statement_timestamp()) WHERE takes;
     RETURN false;
   END;
 END $$;

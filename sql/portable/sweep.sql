@@ -35,7 +35,7 @@ END $$;
 CREATE FUNCTION fence_internal.raise_floor(ns text, epoch bigint, wait_ms bigint)
 RETURNS void SET lock_timeout = 1 LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM set_config('lock_timeout', greatest(wait_ms, 1)::text, true);
+  PERFORM set_config('lock_timeout', wait_ms::text, true);
   INSERT INTO fence_internal.namespace AS n SELECT ns, epoch
   WHERE NOT EXISTS (
     SELECT FROM fence_internal.namespace AS one WHERE one.namespace = ns AND one.floor >= epoch)

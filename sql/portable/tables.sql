@@ -47,6 +47,9 @@ CREATE TABLE fence_internal.lease(
   namespace text COLLATE "C", key text COLLATE "C", epoch bigint NOT NULL,
   renewed_at timestamptz NOT NULL, length_ms bigint NOT NULL,
   PRIMARY KEY (namespace, key)) WITH (fillfactor = 70);
+-- A backward scan returns merged entries oldest first; see fence_candidates. No call waits for
+-- this statement's lock.
+ALTER INDEX fence_internal.lease_pkey SET (deduplicate_items = off);
 
 -- The latest acquire, campaign, release or depose of each key. Valid while the record has this
 -- epoch.

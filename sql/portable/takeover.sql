@@ -113,34 +113,6 @@ EXCEPTION WHEN lock_not_available THEN
   RETURN false;
 END $$;
 
--- Whether no earlier caller of fence_acquire is left. One that has the key keeps its ticket until
--- it commits, and counts as gone, so that the next one evicts it if it is paused. Its deadline lock
--- tells it from one that has the key's lock only for an attempt.
-CREATE FUNCTION fence_internal.is_first(me fence_internal.claimant, own_ticket integer)
-RETURNS boolean LANGUAGE plpgsql AS $$
-BEGIN
-  RETURN (fence_internal.own_assertion(me)).key IS NOT NULL
-    OR NOT EXISTS (
-      SELECT FROM fence_internal.lock AS l GROUP BY l.pid
-      HAVING bool_or(l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key)
-          AND l.ticket < coalesce(own_ticket, 2147483647))
-        AND NOT (bool_or(l.id = fence_internal.key_lock(me.ns, me.key))
-          AND bool_or(l.id >> 40 = fence_internal.deadline_lock(0) >> 40)));
-END $$;
-
--- Whether a later caller of fence_acquire has no campaign ahead of it. The campaigns then wait for
--- that one, and it waits for this one.
-CREATE FUNCTION fence_internal.later_has_turn(me fence_internal.claimant, own_ticket integer)
-RETURNS boolean LANGUAGE plpgsql AS $$
-BEGIN
-  RETURN NOT fence_internal.is_free(fence_internal.turn_lock(me.ns, me.key))
-    AND EXISTS (
-      SELECT FROM fence_internal.lock AS l GROUP BY l.pid
-      HAVING bool_or(l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key)
-          AND l.ticket > own_ticket)
-        AND bool_or(l.id = fence_internal.turn_lock(me.ns, me.key)));
-END $$;
-
 -- How much longer an acquire waits. While left_ms is 0, another claim is waited for until a paused
 -- one would have been evicted.
 CREATE FUNCTION fence_internal.patience_ms(began timestamptz, wait_ms bigint, left_ms bigint)
@@ -166,6 +138,9 @@ DECLARE
   left_ms bigint;
   ahead bigint := 1;  -- campaigns; once none is left, the line is not read again
   has_turn boolean;
+  blocks boolean := false;  -- on a ticket; whoever is first once stays so
+  earlier integer;          -- that ticket, while it is known to be a waiter's
+  polls_since timestamptz := began;
   attempt record;
 BEGIN
   IF due_ms IS NOT NULL THEN  -- the caller keeps its place, which its locks show
@@ -202,7 +177,7 @@ BEGIN
     has_turn := left_ms = 0 AND (coalesce(ahead, 0) = 0 OR fence_internal.later_has_turn(me, ticket)
       OR (SELECT a.claimed OR a.released OR a.lease_ms > 0
         FROM fence_internal.own_assertion(me) AS a) IS TRUE);
-    IF has_turn
+    IF has_turn AND earlier IS NULL
       AND (fence_internal.is_free(fence_internal.waiting_lock(me.ns, me.key))
         OR fence_internal.is_first(me, ticket))
     THEN
@@ -224,21 +199,34 @@ BEGIN
         jsonb_build_object('n', left_ms, 'remaining_ms', left_ms,
           'label', CASE WHEN left_ms > 0 THEN fence_internal.owners_label(r) END));
     ELSIF ticket IS NULL THEN
-      PERFORM pg_advisory_xact_lock_shared(fence_internal.waiting_lock(me.ns, me.key));
-      ticket := (SELECT coalesce(max(l.ticket), 0) + 1 FROM fence_internal.lock AS l
-        WHERE l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key));
-      PERFORM pg_advisory_xact_lock_shared(fence_internal.queue(me.ns, me.key), ticket);
+      ticket := fence_internal.take_ticket(me);
+      blocks := ticket > 1 AND rest IS NULL AND NOT fence_internal.may_block_owner();
     ELSIF fence_internal.ms_since(told) >= 1000 THEN
       -- Only a failed send tells a function that its client has gone. Such a waiter would keep the
       -- key idle for a whole lease.
       RAISE NOTICE 'fence_acquire is waiting for the key';
       told := clock_timestamp();
     END IF;
-    -- Nothing can wake a function, so it polls, less often the longer it has waited.
-    PERFORM CASE WHEN coalesce(ahead, 0) = 0
-        THEN pg_advisory_xact_lock_shared(fence_internal.turn_lock(me.ns, me.key)) END,
-      pg_sleep(least(CASE WHEN has_turn OR left_ms > 0 THEN greatest(left_ms, 2) END, patience_ms,
-        2 + fence_internal.ms_since(began) / 10, 50) / 1000.0);
+    IF coalesce(ahead, 0) = 0 THEN
+      PERFORM pg_advisory_xact_lock_shared(fence_internal.turn_lock(me.ns, me.key));
+      -- After wait_ms it polls, so that it is refused as soon as the key has an owner.
+      earlier := CASE WHEN blocks AND fence_internal.ms_since(began) < wait_ms
+        THEN coalesce(earlier, fence_internal.earlier_ticket(me, ticket)) END;
+      blocks := earlier IS NOT NULL;
+    END IF;
+    IF earlier IS NULL THEN
+      -- Nothing can wake it, so it polls, less often the longer it has done so.
+      PERFORM pg_sleep(least(CASE WHEN has_turn OR left_ms > 0 THEN greatest(left_ms, 2) END,
+        patience_ms, 2 + fence_internal.ms_since(polls_since) / 10, 50) / 1000.0);
+    ELSIF fence_internal.await_ticket(me, earlier, wait_ms - fence_internal.ms_since(began))
+      OR fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key))
+    THEN
+      earlier := NULL;
+      polls_since := clock_timestamp();
+    END IF;
+    IF blocks THEN
+      PERFORM fence_internal.check_statement_timeout(began);
+    END IF;
     IF rest IS NOT NULL THEN
       locked := false;
       RETURN;

@@ -72,21 +72,37 @@ WHERE EXISTS (SELECT FROM fence_internal.readable WHERE namespace = '')
 -- A new term restarts the leases of dead members too, and their fleet would leave shards to them.
 -- So a member needs a claim at this site, and a lease that runs without the restart. A live member
 -- that is not listed takes its key again.
+--
+-- An old snapshot keeps every version of a lease, and the newest is usually the last in the index.
+-- With "=" the planner would scan forward. The series makes it prefer the plan with the earliest
+-- first row, where it would otherwise read and sort all versions.
 CREATE VIEW fence.fence_candidates WITH (security_barrier) AS
 SELECT * FROM (
-  SELECT r.namespace, r.key, 0::bigint AS "position", h.label, h.at AS since, r.epoch
-  FROM fence_internal.record AS r
-  JOIN fence_internal.lease AS l USING (namespace, key, epoch)
-  LEFT JOIN fence_internal.handover AS h USING (namespace, key, epoch),
-    fence_internal.term_began AS t
-  WHERE r.writer IS NOT NULL AND r.deleted_at IS NULL
-    AND fence_internal.ms_left(l, t.last_value) > 0
-    AND (r.key ^@ 'member/' AND (fence_internal.ms_since(l.renewed_at) >= l.length_ms
-      OR r.site <> (SELECT fence_internal.site_of_primary()))) IS NOT TRUE
-  UNION ALL
-  SELECT namespace, key, row_number() OVER (PARTITION BY namespace, key ORDER BY since),
-    label, since, NULL
-  FROM fence_internal.places()
+  SELECT namespace, key, "position", label, since, epoch FROM (
+    SELECT r.namespace, r.key, 0::bigint AS "position", h.label, h.at AS since, r.epoch,
+      false AS waits
+    FROM fence_internal.record AS r
+    CROSS JOIN LATERAL (
+        SELECT l, generate_series(1, 1000) FROM fence_internal.lease AS l
+        WHERE l.namespace = r.namespace AND l.key BETWEEN r.key AND r.key
+        ORDER BY l.key DESC LIMIT 1) AS newest(l)
+    LEFT JOIN LATERAL (
+        SELECT one.label, one.at FROM fence_internal.handover AS one
+        WHERE (one.namespace, one.key, one.epoch) = ((l).namespace, (l).key, (l).epoch)
+        LIMIT 1) AS h
+      ON true,
+      (SELECT (SELECT last_value FROM fence_internal.term_began) OFFSET 0) AS term(began_us)
+    WHERE r.writer IS NOT NULL AND r.deleted_at IS NULL AND (l).epoch = r.epoch
+      AND fence_internal.ms_left(l, term.began_us) > 0
+      AND (r.key ^@ 'member/' AND (fence_internal.ms_since((l).renewed_at) >= (l).length_ms
+        OR r.site <> (SELECT fence_internal.site_of_primary()))) IS NOT TRUE
+    UNION ALL
+    SELECT *, NULL::bigint, true FROM (
+      SELECT namespace, key, row_number() OVER (PARTITION BY namespace, key ORDER BY since),
+        label, since
+      FROM fence_internal.places()) AS waiter) AS candidate
+  -- Always true. It shows the planner that position = 0 needs no waiter.
+  WHERE NOT waits OR "position" > 0
 ) AS shown
 WHERE EXISTS (SELECT FROM fence_internal.readable WHERE namespace = '')
   OR EXISTS (SELECT FROM fence_internal.readable WHERE namespace = shown.namespace);

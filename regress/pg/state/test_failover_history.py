@@ -21,7 +21,8 @@ EXPIRED, RUNNING = {RESIZED, DEAD, "7", "members"}, {JUST_DEAD, LIVE, "0"}
 
 
 def listed(db):
-    return {key for key, in db.execute("SELECT key FROM fence.fence_candidates")}
+    """With a condition on the key, as in a fleet's poll."""
+    return {key for key, in db.execute("SELECT key FROM fence.fence_candidates WHERE key > ''")}
 
 
 def live_through(server, database, ahead):
@@ -185,7 +186,8 @@ def test_a_view_starts_the_lease_clock_where_it_need_not_wait_or_fail(heir):
         assert left_ms(db, "0") == HOUR
         heir.promote()
         assert not runs()
-        for view in "fence_leases", "fence_candidates", "fence_history":
+        for view in ("fence_leases", "fence_candidates", "fence_candidates WHERE key = '0'",
+                     "fence_history"):
             db.execute(f"SELECT FROM fence.{view}")
             assert runs(), view
             admin.execute("SELECT fence.fence_declare_restore()")

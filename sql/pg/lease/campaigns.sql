@@ -18,9 +18,14 @@ CREATE FOREIGN TABLE fence_internal.lease_waiters(
   namespace text COLLATE "C", key text COLLATE "C", "position" bigint, label text, since timestamptz, epoch bigint
 ) SERVER fence_records;
 COMMENT ON FOREIGN TABLE fence_internal.lease_waiters IS 'Waiters in fence_candidates that the caller may read, without their positions';
+-- The condition is always true. It shows the planner that position = 0 needs no waiter.
 CREATE VIEW fence.fence_candidates AS
-SELECT * FROM fence_internal.lease_owners
-UNION ALL
-SELECT namespace, key, row_number() OVER (PARTITION BY namespace, key ORDER BY since), label, since, epoch FROM fence_internal.lease_waiters;
+SELECT namespace, key, "position", label, since, epoch FROM (
+  SELECT *, false AS waits FROM fence_internal.lease_owners
+  UNION ALL
+  SELECT *, true FROM (
+    SELECT namespace, key, row_number() OVER (PARTITION BY namespace, key ORDER BY since), label, since, epoch
+    FROM fence_internal.lease_waiters) AS waiter) AS candidate
+WHERE NOT waits OR "position" > 0;
 COMMENT ON VIEW fence.fence_candidates IS
 'The owner of each running lease at position 0, and the campaigns that wait for a key from position 1, each with its label and since when it has owned or waited.';

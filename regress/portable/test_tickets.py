@@ -1,0 +1,104 @@
+"""Callers of fence_acquire that wait behind one another."""
+import pytest
+from scene import Background, wait_until
+
+EDITION = "sql"
+CAMPAIGN = "SELECT fence.fence_campaign('n', {key}, {writer}, 3600000)"
+RESIGN = "SELECT fence.fence_resign('n', {key}, {writer})"
+
+
+class Waiter:
+    """Has its ticket, unless its call has ended."""
+
+    def __init__(self, scene, *before, wait_ms=120_000, lease_ms=0):
+        self.scene, self.session, self.notices = scene, scene.connect(), []
+        self.pid = self.session.info.backend_pid
+        self.session.add_notice_handler(lambda one: self.notices.append(one.message_primary))
+        assert scene.run(self.session, *before) is None
+        self.call = Background(lambda: int(scene.ask(
+            "SELECT fence.fence_acquire('n', %s, %s, %s)", scene.key, lease_ms, wait_ms,
+            by=self.session)["epoch"]))
+        wait_until(lambda: self.call.done() or scene.ask(
+            "SELECT count(*) FROM pg_locks WHERE pid = %s AND objsubid = 2", self.pid))
+
+    def blocks_on(self, other):
+        return self.scene.ask("SELECT pg_blocking_pids(%s)", self.pid) == [other.pid]
+
+    def polls(self):
+        return self.scene.ask("SELECT wait_event = 'PgSleep' FROM pg_stat_activity WHERE pid = %s",
+                              self.pid)
+
+
+@pytest.fixture(autouse=True)
+def owned(scene):
+    assert scene.run(scene.observer, CAMPAIGN) is None
+
+
+def served(scene, *waiters):
+    """Their epochs, once the first owner has left."""
+    assert scene.run(scene.observer, RESIGN) is None
+    return [one.call.get() for one in waiters]
+
+
+def test_each_waiter_blocks_on_the_nearest_that_is_left(scene):
+    first, second, third = (Waiter(scene, "SET lock_timeout = '1min'") for _ in range(3))
+    wait_until(lambda: first.polls() and second.blocks_on(first) and third.blocks_on(second))
+    # The server reports a cancel that meets the end of an attempt as that attempt's timeout.
+    wait_until(lambda: second.call.done() or second.session.cancel())
+    wait_until(lambda: third.blocks_on(first))
+    wait_until(lambda: "fence_acquire is waiting for the key" in third.notices)
+    assert served(scene, first, second, third) == [2, "57014", 3]
+    assert scene.ask("SHOW lock_timeout", by=third.session) == "1min"
+
+
+def test_a_blocked_waiter_keeps_its_time_limits(scene):
+    first = Waiter(scene)
+    assert Waiter(scene, wait_ms=200).call.get() == "ZF016"
+    late = scene.connect()
+    assert scene.run(late, "SET statement_timeout = 500",
+                     "SELECT fence.fence_acquire('n', {key}, 0, 60000)") == "57014"
+    assert served(scene, first) == [2]
+
+
+@pytest.mark.expects_in_log("fence terminated process")
+def test_a_blocked_waiter_evicts_a_winner_that_has_paused(scene):
+    first, second = Waiter(scene, "BEGIN"), Waiter(scene)
+    wait_until(lambda: second.blocks_on(first))
+    assert served(scene, first) == [2]
+    scene.configure(evict_after=100)
+    assert second.call.get() == 2
+    scene.wait_for_exit(first.pid)
+
+
+def test_a_waiter_behind_a_campaign_polls(scene):
+    first = Waiter(scene)
+    assert scene.run(scene.observer, CAMPAIGN, epoch=2) is None
+    second = Waiter(scene)
+    wait_until(second.polls)
+    assert scene.run(scene.observer, RESIGN, epoch=2) is None
+    wait_until(lambda: second.blocks_on(first))
+    assert served(scene, first, second) == [2, 3]
+
+
+@pytest.mark.parametrize("lock", ["SELECT FROM needed FOR UPDATE", "LOCK needed IN EXCLUSIVE MODE",
+                                  "SELECT pg_advisory_xact_lock(1)"],
+                         ids=["row", "table", "advisory"])
+def test_a_later_waiter_that_blocks_the_owner_causes_no_deadlock(scene, lock):
+    scene.installer.execute("CREATE TABLE IF NOT EXISTS needed AS SELECT 1 AS n")
+    first, second = Waiter(scene, "BEGIN", lease_ms=3_600_000), Waiter(scene)
+    assert served(scene, first) == [2]
+    third = Waiter(scene, "BEGIN", lock, wait_ms=2500)
+    assert scene.run(first.session, lock, "ROLLBACK") is None
+    assert (third.call.get(), second.call.get()) == ("ZF016", 2)
+
+
+def test_blocked_waiters_keep_their_order_and_read_pg_locks_only_when_woken(scene, sql_server):
+    sql_server.sql("GRANT SET ON PARAMETER track_functions TO app")
+    waiters = [Waiter(scene) for _ in range(5)]
+    last = Waiter(scene, "SET track_functions = pl", "BEGIN; SAVEPOINT s", wait_ms=1200)
+    sql_server.sql("REVOKE SET ON PARAMETER track_functions FROM app")
+    assert last.call.get() == "ZF016"
+    last.session.execute("ROLLBACK TO s")
+    assert scene.ask("SELECT coalesce(sum(calls), 0) FROM pg_stat_xact_user_functions"
+                     " WHERE funcname = 'earlier_ticket'", by=last.session) <= 1
+    assert served(scene, *waiters) == [2, 3, 4, 5, 6]

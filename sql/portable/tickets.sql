@@ -1,0 +1,81 @@
+-- The queue of the callers of fence_acquire. Each holds a numbered lock, its ticket, until its
+-- transaction ends.
+
+-- Two callers that arrive at once may share a number. The lock is only tried, because a third may
+-- already be waiting for it.
+CREATE FUNCTION fence_internal.take_ticket(me fence_internal.claimant, OUT ticket integer)
+LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM pg_advisory_xact_lock_shared(fence_internal.waiting_lock(me.ns, me.key));
+  ticket := (SELECT coalesce(max(l.ticket), 0) FROM fence_internal.lock AS l
+    WHERE l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key));
+  LOOP
+    ticket := ticket + 1;
+    EXIT WHEN pg_try_advisory_xact_lock_shared(fence_internal.queue(me.ns, me.key), ticket);
+  END LOOP;
+END $$;
+
+-- The ticket of the nearest earlier waiter, or NULL. One that has the key keeps its ticket until it
+-- commits, and counts as gone, so that the next one evicts it if it is paused. Its deadline lock
+-- tells it from one that has the key's lock only for an attempt.
+CREATE FUNCTION fence_internal.earlier_ticket(me fence_internal.claimant, own_ticket integer)
+RETURNS integer LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN (SELECT max(waiter.ticket) FROM (
+      SELECT max(l.ticket)
+        FILTER (WHERE l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key)
+          AND l.ticket < coalesce(own_ticket, 2147483647))
+      FROM fence_internal.lock AS l GROUP BY l.pid
+      HAVING NOT (bool_or(l.id = fence_internal.key_lock(me.ns, me.key))
+        AND bool_or(l.id >> 40 = fence_internal.deadline_lock(0) >> 40))) AS waiter(ticket));
+END $$;
+
+CREATE FUNCTION fence_internal.is_first(me fence_internal.claimant, own_ticket integer)
+RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN (fence_internal.own_assertion(me)).key IS NOT NULL
+    OR fence_internal.earlier_ticket(me, own_ticket) IS NULL;
+END $$;
+
+-- Whether a later caller of fence_acquire has no campaign ahead of it. The campaigns then wait for
+-- that one, and it waits for this one.
+CREATE FUNCTION fence_internal.later_has_turn(me fence_internal.claimant, own_ticket integer)
+RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN NOT fence_internal.is_free(fence_internal.turn_lock(me.ns, me.key))
+    AND EXISTS (
+      SELECT FROM fence_internal.lock AS l GROUP BY l.pid
+      HAVING bool_or(l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key)
+          AND l.ticket > own_ticket)
+        AND bool_or(l.id = fence_internal.turn_lock(me.ns, me.key)));
+END $$;
+
+-- Whether this session has written, or has locked a row, a table or an advisory lock of the
+-- application. The key's owner may need that, and a wait for a ticket would complete a deadlock.
+CREATE FUNCTION fence_internal.may_block_owner() RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN pg_current_xact_id_if_assigned() IS NOT NULL
+    OR EXISTS (
+      SELECT FROM pg_locks AS l
+      WHERE l.pid = pg_backend_pid() AND CASE l.locktype
+        WHEN 'advisory' THEN l.mode = 'ExclusiveLock'
+        WHEN 'relation' THEN l.mode NOT IN ('AccessShareLock', 'RowShareLock', 'RowExclusiveLock')
+        END);
+END $$;
+
+-- Returns true as soon as nobody has the ticket. It gives up after at most most_ms, and early
+-- enough to evict a winner that has paused, and to stay below the usual deadlock_timeout.
+CREATE FUNCTION fence_internal.await_ticket(me fence_internal.claimant, ticket integer,
+  most_ms bigint)
+RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM set_config('lock_timeout',
+    greatest(1, least(most_ms, fence_internal.setting_ms('evict_after'), 500))::text, true);
+  PERFORM pg_advisory_xact_lock(fence_internal.queue(me.ns, me.key), ticket);
+  RAISE no_data_found;  -- only a rollback releases the lock
+EXCEPTION
+  WHEN no_data_found THEN
+    RETURN true;
+  WHEN lock_not_available OR deadlock_detected THEN
+    RETURN false;
+END $$;
