@@ -109,6 +109,8 @@ TARGETS = [
       for name, case in bulk_growth.GROWING.items() for what in ("CPU", "memory")),
     ("calls that grow unexpectedly: PostgreSQL", "scaling.pg.unexpected", "= 0"),
     ("… SQLite", "scaling.sqlite.unexpected", "= 0"),
+    ("buffers of a sweep of ten times the keys: extension", "buffers.extension.sweep.ratio", "<= 12"),
+    ("… SQL edition", "buffers.sql.sweep.ratio", "<= 12"),
     ("SQLite, one entry per commit vs manual check: FULL", "sqlite.full.b1_ratio", "<= 1.2"),
     ("… NORMAL", "sqlite.normal.b1_ratio", "<= 1.4"),
     ("SQLite, batch of 1000 vs plain INSERT", "sqlite.normal.b1000_ratio", "<= 1.6"),
