@@ -17,6 +17,7 @@ TIMERS = [*((name, None, ms) for name, ms in FIXED.items()),
           *(("next_reminder", *pair) for pair in zip([0, *REMINDERS], REMINDERS)),
           *(("hanging_connect_pause", str(count), ms) for count, ms in enumerate(HANGING)),
           *((name, *pair) for name in FORMULAS for pair in zip(LEASES, FORMULAS[name]))]
+OF_OWN_POOL = ["wait_overrun", "idle_limit", "ping_after", "ping_deadline", "growth_pause"]
 CLIENT = variant.TOP / "client"
 
 
@@ -68,9 +69,9 @@ def cpp(timers, folder):
 
 
 @pytest.mark.parametrize("client, lacks", [
-    (python, []), (node, []), (golang, []),
+    (python, []), (node, []), (golang, OF_OWN_POOL),
     (cpp, ["connect_pause", "hanging_connect_pause", "commit_deadline", "term_interval",
-           "fleet_interval"])])
+           "fleet_interval", *OF_OWN_POOL])])
 def test_the_vectors(client, lacks, tmp_path):
     expected = {(name, argument): ms for name, argument, ms in TIMERS if name not in lacks}
     batch, *values = client(list(expected), tmp_path)

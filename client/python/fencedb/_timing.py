@@ -5,6 +5,14 @@ RELEASE_DEADLINE = 2.0
 RELEASE_PAUSE = 0.2
 TERM_INTERVAL = 0.25
 LONGEST_CONNECT_PAUSE = 1.0
+LONGEST_POLL_PAUSE = 0.5
+EAGER_POLL_PAUSE = 0.1  # for each key that the session waits for
+EAGER_WAIT = 5.0
+WAIT_OVERRUN = 2.0
+IDLE_LIMIT = 5.0
+PING_AFTER = 10.0
+PING_DEADLINE = 1.0
+GROWTH_PAUSE = 5.0
 
 
 def renewal_interval(lease: float) -> float:
