@@ -4,11 +4,12 @@
 
 It listens beside the server's socket, or on 127.0.0.1 (for a network namespace: whoever reaches it is
 a superuser). It prints its port, answers each line of its input with a number, and ends with its
-input. The first four orders are spent on the next request with TEXT in it:
+input. The first five orders are spent on the next request with TEXT in it:
 
     cut-before TEXT   the connection ends, and the server never sees the request
     cut-after TEXT    it ends when the server has answered, and the client never sees the answer
     hold TEXT         the request stays here, also when its client has gone
+    hold-answer TEXT  the server runs it, and its answer stays here
     fatal STATE MESSAGE at TEXT
                       as cut-before, but the client is first sent that error. With PANIC:STATE,
                       that is its severity
@@ -23,6 +24,8 @@ input. The first four orders are spent on the next request with TEXT in it:
     silence           every existing connection stays open, but passes nothing more, not even its end
     cut               every existing connection ends, also a silent one
     unspent           how many of those orders still wait for their request
+    delay MS          from now on, every round trip takes that much longer
+    count TEXT        how many requests have had TEXT in them, since the first such order
     syncs             how many Sync messages have passed
     trips             how many round trips have begun: requests that follow an answer
 """
@@ -31,6 +34,7 @@ import os
 import socket
 import sys
 import threading
+import time
 from pathlib import Path
 
 SYNC = b"S\0\0\0\4"
@@ -61,7 +65,7 @@ def raising(error):
 class Link:
     def __init__(self, client):
         self.client, self.server = client, socket.socket(socket.AF_UNIX)
-        self.mute = self.silent = self.asking = False
+        self.mute = self.silent = self.asking = self.holds_answer = False
         self.freed, self.answered = threading.Event(), threading.Event()
 
     def cut(self):
@@ -77,6 +81,8 @@ class Link:
     def pass_answers(self):
         with contextlib.suppress(OSError):
             while answer := self.server.recv(1 << 16):
+                if self.holds_answer:
+                    self.freed.wait()
                 self.asking = False
                 if READY in answer:
                     self.answered.set()
@@ -90,6 +96,7 @@ class Proxy:
         self.target = target
         self.orders, self.held, self.syncs, self.trips = [], [], 0, 0
         self.links, self.refusal, self.bars, self.barred, self.refused = set(), None, {}, 0, 0
+        self.delay, self.counted = 0, {}
         self.lock = threading.Lock()
 
     def accept(self, listener):
@@ -104,6 +111,8 @@ class Proxy:
             self.syncs += request.count(SYNC)
             self.trips += not link.asking
             link.asking = True
+            for text in self.counted:
+                self.counted[text] += text in request
             for text, fate in self.bars.items():
                 if text in request:
                     self.barred += 1
@@ -113,7 +122,7 @@ class Proxy:
                     self.orders.remove((fate, text))
                     link.answered.clear()
                     link.freed.clear()
-                    self.held += [link] if fate == "hold" else []
+                    self.held += [link] if fate in ("hold", "hold-answer") else []
                     return fate
         return None
 
@@ -129,6 +138,8 @@ class Proxy:
             while not link.mute and (request := link.client.recv(1 << 20)):
                 if link.silent:
                     continue
+                if self.delay and not link.asking:
+                    time.sleep(self.delay)
                 fate = self.fate_of(request, link)
                 if isinstance(fate, bytes) and fate.startswith(b"Q"):
                     request, fate = fate, None
@@ -139,7 +150,7 @@ class Proxy:
                     break
                 if fate == "hold":
                     link.freed.wait()
-                link.mute = fate == "cut-after"
+                link.mute, link.holds_answer = fate == "cut-after", fate == "hold-answer"
                 link.server.sendall(request)
                 if fate:
                     link.answered.wait()
@@ -150,8 +161,9 @@ class Proxy:
 
     def obey(self, order, text):
         if order == "free":
-            while self.held:
-                link = self.held.pop()
+            with self.lock:
+                held, self.held = self.held, []
+            for link in reversed(held):
                 link.freed.set()
                 link.answered.wait(30)
         with self.lock:
@@ -161,6 +173,10 @@ class Proxy:
                     link.pass_end()
             elif order in ("refuse", "admit"):
                 self.refusal, self.bars = text and fatal(text), {}
+            elif order == "delay":
+                self.delay = float(text) / 1000
+            elif order == "count":
+                return self.counted.setdefault(text.encode(), 0)
             elif order == "bar":
                 self.bars[text.encode()] = "cut-before"
             elif order == "fail":

@@ -148,11 +148,12 @@ def test_twenty_waiters_on_a_pool_of_one_do_not_depose_the_leader(stage, place_s
     with Pooler(place_server) as pooler:
         a, *others = (stage.actor(label, host=pooler.folder, port=pooler.port)
                       for label in "abcde")
-        assert a.ask("acquire k 0") == "1"
-        for _ in range(5):
+        keys = "ghijk"  # a session's waiters for one key would poll as one
+        for key in keys:
+            assert a.ask(f"acquire {key} 0") == "1"
             for other in others:
-                other.send("acquire k -")
-        wait_until(lambda: len(stage.line()) == 21)
+                other.send(f"acquire {key} -")
+        wait_until(lambda: all(len(stage.line(key)) == 5 for key in keys))
 
         end = time.monotonic() + STEADY / 1000
         while time.monotonic() < end:  # often enough for a driver to prepare its statements
