@@ -115,6 +115,13 @@ def shard_count(shards: int, most: int = 4096) -> int:
     return int(shards)
 
 
+def connection_count(most: int | None) -> int | None:
+    if most is not None and integer("max_connections", most) < 3:
+        raise ValueError("max_connections must be at least 3, for renewals, calls and"
+                         f" transactions, not {most}")
+    return most
+
+
 def tick_number(tick: Tick) -> int:
     if not isinstance(tick, datetime):
         return integer("tick", tick, "an int or a datetime with a time zone")

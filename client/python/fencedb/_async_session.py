@@ -14,7 +14,8 @@ from ._fleet.member import Member
 from ._fleet.roster import locate
 from ._handles import AsyncHandle, AsyncLeader, leading, repeating
 from ._join import AsyncShard, Joining
-from ._lease.campaign import acquire, claim
+from ._lease.campaign import acquire
+from ._lease.candidate import claim
 from ._lease.job import Calls
 from ._lease.session_state import SessionState
 from ._owner import AsyncPsycopg, Connection
@@ -64,17 +65,19 @@ class AsyncSession(Generic[Connection]):
 
     @overload
     def __init__(self, connect: Callable[[], Awaitable[Connection]], lease: Duration = ...,
-                 label: str | None = ..., *, max_stall: Duration | None = ...) -> None: ...
+                 label: str | None = ..., *, max_stall: Duration | None = ...,
+                 max_connections: int | None = ...) -> None: ...
 
     @overload
     def __init__(self: AsyncSession[AsyncPsycopg], connect: Callable[[], Awaitable[AsyncPsycopg]],
                  lease: Duration = ..., label: str | None = ..., *,
-                 max_stall: Duration | None = ...) -> None: ...
+                 max_stall: Duration | None = ...,
+                 max_connections: int | None = ...) -> None: ...
 
     def __init__(self, connect: Callable[[], Awaitable[Connection]],  # type: ignore[misc]
                  lease: Duration = 30, label: str | None = None, *,
-                 max_stall: Duration | None = None) -> None:
-        self._state = SessionState(connect, Tasks, lease, label, max_stall)
+                 max_stall: Duration | None = None, max_connections: int | None = None) -> None:
+        self._state = SessionState(connect, Tasks, lease, label, max_stall, max_connections)
 
     async def __aenter__(self) -> AsyncSession[Connection]:
         await self._state.open()

@@ -212,6 +212,59 @@ Runtime = Union[type[Threads], type[Tasks]]
 inner_locks: ContextVar[tuple[asyncio.Lock, ...]] = ContextVar("fencedb", default=())
 
 
+class Detached:
+    """A call that goes on when its caller stops waiting for it."""
+
+    def __init__(self, call: Callable[[], Awaitable[object]]) -> None:
+        self.call = call
+        self.ticket = threading.Lock()  # taken for good when the call begins or is withdrawn
+        self.ended = False
+        self.error: BaseException | None = None
+        self.sleepers: list[Callable[[], object]] = []
+
+    async def start(self, runtime: Runtime) -> None:
+        try:
+            task: Any = runtime.spawn(self.run)
+        except RuntimeError as error:
+            if "new thread" not in str(error):  # since Python 3.12, none starts during the exit
+                raise
+            return await self.run()
+        if task:  # it can be cancelled before its first line
+            task.add_done_callback(lambda _: self.withdraw())
+
+    async def run(self) -> None:
+        if self.ticket.acquire(blocking=False):
+            try:
+                await self.call()
+            except GeneratorExit:  # its loop is gone
+                self.sleepers.clear()
+                raise
+            except BaseException as error:
+                self.error = error
+                if not isinstance(error, Exception):  # even if nobody waits for it
+                    raise
+            finally:
+                self.ended = True
+                del self.call  # a cycle would keep a dropped session connected
+                wake(self.sleepers)
+
+    def withdraw(self) -> None:
+        """Ends it, unless it has begun."""
+        if self.ticket.acquire(blocking=False):
+            self.error, self.ended = asyncio.CancelledError(), True
+            wake(self.sleepers)
+
+    def has_ended(self) -> bool:
+        return self.ended
+
+    def then(self, action: Callable[[], object]) -> None:
+        """Runs it once, when the call has ended."""
+        once = threading.Lock()
+        self.sleepers.append(lambda: once.acquire(blocking=False) and action())
+        if self.ended:
+            wake(self.sleepers)
+
+
 class Turn:
     """An RLock for tasks: while one holds it, that task and those it starts share an inner lock."""
 

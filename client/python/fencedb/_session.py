@@ -13,7 +13,8 @@ from ._fleet.member import Member
 from ._fleet.roster import locate
 from ._handles import Handle, Leader, leading, repeating
 from ._join import Fleet, Shard, start
-from ._lease.campaign import acquire, claim
+from ._lease.campaign import acquire
+from ._lease.candidate import claim
 from ._lease.job import Calls, warn_of_overtaking
 from ._lease.session_state import SessionState
 from ._owner import Connection, Owner, Psycopg
@@ -63,20 +64,26 @@ class Session(Generic[Connection]):
             says what counts as progress. With None, the key is kept, and a warning is logged if the
             work of a leader or a shard shows no progress for ten leases. `math.inf` keeps the key
             without that warning.
+        max_connections: The most connections to PostgreSQL, at least 3. One renews, one is kept
+            for calls, and calls and transactions share the rest in order of arrival. Nested
+            transactions, and the two of a fleet, may exceed it. With None, calls use one
+            connection, and transactions have no limit. It has no effect on SQLite.
     """
 
     @overload
     def __init__(self, connect: Callable[[], Connection], lease: Duration = ...,
-                 label: str | None = ..., *, max_stall: Duration | None = ...) -> None: ...
+                 label: str | None = ..., *, max_stall: Duration | None = ...,
+                 max_connections: int | None = ...) -> None: ...
 
     @overload
     def __init__(self: Session[Psycopg], connect: Callable[[], Psycopg], lease: Duration = ...,
-                 label: str | None = ..., *, max_stall: Duration | None = ...) -> None: ...
+                 label: str | None = ..., *, max_stall: Duration | None = ...,
+                 max_connections: int | None = ...) -> None: ...
 
     def __init__(self, connect: Callable[[], Connection],  # type: ignore[misc]
                  lease: Duration = 30, label: str | None = None, *,
-                 max_stall: Duration | None = None) -> None:
-        self._state = SessionState(connect, Threads, lease, label, max_stall)
+                 max_stall: Duration | None = None, max_connections: int | None = None) -> None:
+        self._state = SessionState(connect, Threads, lease, label, max_stall, max_connections)
 
     def __enter__(self) -> Session[Connection]:
         finish(self._state.open())
@@ -96,7 +103,10 @@ class Session(Generic[Connection]):
         `Owner.release`.
 
         Once the database has answered one of its polls, the wait outlasts every error of the
-        database. If `wait` ends during such an error, it raises that error.
+        database. If `wait` ends during such an error, it raises that error. On PostgreSQL, a
+        positive `wait` is exceeded by at most 2 seconds, once the session has connected.
+
+        The session's calls for one key get it in order, except that `wait=0` tries at once.
 
         Args:
             namespace: The group of keys, 1 to 255 bytes. It need not be created first.

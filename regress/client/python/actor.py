@@ -63,6 +63,11 @@ class Order:
     async def acquire(self, key, wait, max_hold="-"):
         return keep(await do(session.acquire("scene", key, limit(wait), limit(max_hold))))
 
+    async def alone(self, key, wait):
+        kind = fencedb.AsyncOwner if AWAITS else fencedb.Owner
+        owner = kind(connect, "scene", key, wait=limit(wait), **OPTIONS)
+        return keep(await owner.__aenter__() if AWAITS else owner.__enter__())
+
     async def claim(self, key, epoch):
         return keep(await do(session.claim("scene", key, int(epoch))))
 
@@ -108,6 +113,10 @@ class Order:
     async def write(self, key, note, pause=None):
         async with inside(owners[key].transaction()) as db:
             await self.insert(db, owners[key], note, pause)
+
+    async def within(self, key, other, note):
+        async with inside(owners[key].transaction()):
+            await self.write(other, note)
 
     async def once(self, key, tick, wait, pause=None):
         async with inside(session.once("scene", key, int(tick), limit(wait))) as owner:

@@ -40,7 +40,8 @@ if CONNECT_FAILS := os.environ.get("CONNECT_FAILS"):
         if os.path.exists(CONNECT_FAILS):
             raise RuntimeError("thrown")
         return connect(**options)
-session = (fencedb.AsyncSession if AWAITS else fencedb.Session)(connect, **OPTIONS)
+LIMIT = {"max_connections": int(most)} if (most := os.environ.get("MAX_CONNECTIONS")) else {}
+session = (fencedb.AsyncSession if AWAITS else fencedb.Session)(connect, **OPTIONS, **LIMIT)
 owners, watched, pauses, deaf_waits = {}, set(), {}, []
 Event = asyncio.Event if AWAITS else threading.Event
 

@@ -29,6 +29,7 @@ class Connection:
     has_once = True  # Fence 0.3 has no fence_once
     busy = False  # taken for a call or a transaction
     lent = False  # in a transaction whose connection the application has too
+    idle_since = 0.0
     host: str | None = None  # with its port
     place = ""  # equal for connections to the same database
 

@@ -3,6 +3,7 @@ from __future__ import annotations
 
 import copy
 import math
+from typing import TypeVar
 
 from .._clock import now
 from .._errors import ConnectionLost
@@ -13,10 +14,11 @@ from .connection import Connection
 from .transient_errors import (GIVING_UP, connection_lost, is_disconnect, is_locked,
                                is_of_database, is_transient)
 
+Error = TypeVar("Error", bound=Exception)
 SET_TIMEOUT = "to pass a silent host sooner, set connect_timeout=2"
 
 
-def repeated(error: ConnectionLost) -> ConnectionLost:
+def repeated(error: Error) -> Error:
     """A copy, because each caller gives its error a traceback."""
     other = copy.copy(error)
     other.__cause__ = error.__cause__
@@ -65,14 +67,7 @@ class Dialer:
     async def attempt(self, connection: Connection, limit: float, give_up: GiveUp) -> bool:
         began = now()
         try:
-            db = await self.calls.outcome(limit, give_up)
-            if db is None:
-                raise self.timed_out(limit)
-            if isinstance(db, Exception):
-                raise self.explained(db)
-            if db is not SQLITE:
-                await self.attach(connection, db, limit)
-                self.calls.hosts.note_connection(db)
+            is_attached = await self.log_in(connection, limit, give_up)
         except ConnectionLost as error:
             if not give_up():
                 self.pause = connect_pause(self.pause)
@@ -81,6 +76,18 @@ class Dialer:
             raise
         self.pause = self.next_at = 0
         self.failure, self.refusals = (-math.inf, self.failure[1]), None
+        return is_attached
+
+    async def log_in(self, connection: Connection, limit: float, give_up: GiveUp) -> bool:
+        """By itself, it holds up no other attempt, and its failure is not counted."""
+        db = await self.calls.outcome(limit, give_up)
+        if db is None:
+            raise self.timed_out(limit)
+        if isinstance(db, Exception):
+            raise self.explained(db)
+        if db is not SQLITE:
+            await self.attach(connection, db, limit)
+            self.calls.hosts.note_connection(db)
         return db is not SQLITE
 
     async def open_file(self, connection: Connection) -> None:

@@ -2,26 +2,29 @@
 from __future__ import annotations
 
 import gc
+import math
 import threading
 import weakref
-from typing import Any, Awaitable, Callable, Sequence
+from contextlib import nullcontext, suppress
+from typing import Any, Awaitable, Callable, ContextManager, Sequence
 
 from .._clock import now
 from .._errors import ConnectionLost, Locked
-from .._runtime import GiveUp, Result, Runtime, never
-from .._timing import call_deadline
+from .._logger import LONG_WAIT, warn
+from .._runtime import Detached, GiveUp, Result, Runtime, never
+from .._timing import GROWTH_PAUSE, IDLE_LIMIT, PING_AFTER, PING_DEADLINE, call_deadline
 from .connect_calls import ConnectCalls
 from .connection import Connection, first
 from .dial import Dialer
 from .outage import Outage
 from .postgresql import PostgresConnection
+from .slots import Request, Slots
 from .sqlite import SqliteConnection
-from .statements import Sql
-from .transient_errors import is_locked, is_transient
+from .statements import PING, Sql
+from .transient_errors import ignoring_database_errors, is_locked, is_transient
 
 # For each SQLite file, a test of whether this thread has a transaction open that may be writing it.
 writing = threading.local()
-MOST_SPARE = 2  # connections that stay open after a burst of transactions
 
 
 async def twice(call: Callable[[], Awaitable[Result]]) -> Result:
@@ -35,24 +38,28 @@ async def twice(call: Callable[[], Awaitable[Result]]) -> Result:
 
 
 class Pool:
-    """On PostgreSQL, calls share `main`, and a transaction borrows a spare connection, or `main` if
-    the session is for a `single` key. sqlite3 binds a connection to its thread, so each has one."""
+    """On PostgreSQL, `slots` says who gets which connection. If the session is for a `single` key,
+    a transaction borrows that of the calls. sqlite3 binds a connection to its thread, so each has
+    one."""
 
     def __init__(self, connect: Callable[[], Any], runtime: Runtime, single: bool, lease: float,
-                 label: str) -> None:
+                 max_connections: int | None, label: str) -> None:
         self.runtime, self.single, self.deadline = runtime, single, call_deadline(lease)
-        self.main: Connection = PostgresConnection(runtime)
+        self.slots = Slots(runtime, max_connections)
+        self.main = self.slots.main
         self.renewing: Connection = PostgresConnection(runtime)
         self.calls = ConnectCalls(connect, runtime, self.deadline, (self.main, self.renewing))
         self.dialer = Dialer(self.calls, runtime, lease)
-        self.gate = runtime.Gate()
-        self.spare: list[Connection] = []
         self.local = threading.local()
         self.files: weakref.WeakSet[SqliteConnection] = weakref.WeakSet()
         self.outage = Outage(label)
         self.sqlite = self.closed = False
         self.place = ""
         self.answered_at = 0.0
+        self.broke_at = self.grow_at = -math.inf
+        self.growing: Detached | None = None
+        self.interrupted: set[Connection] = set()  # whose calls have ended before their statements
+        self.told = False  # of a long wait, since the line was last empty
 
     def create(self) -> Connection:
         if not self.sqlite:
@@ -76,9 +83,7 @@ class Pool:
     async def prepare(self, connection: Connection, limit: float, give_up: GiveUp = never,
                       asked_at: float | None = None) -> None:
         """Connects if necessary. Without `asked_at`, it is for a renewal."""
-        if isinstance(connection, PostgresConnection) and connection.db:
-            if connection.in_transaction():
-                await connection.settle(limit)
+        await self.settle(connection, limit)
         if connection.db is None:
             if self.sqlite:
                 await self.dialer.open_file(connection)
@@ -89,56 +94,162 @@ class Pool:
             self.place = self.place or connection.place
             self.outage.host = connection.host
 
-    async def take(self, limit: float = 0, give_up: GiveUp = never,
-                   lend: bool = False, spare: bool = False) -> Connection:
+    async def take(self, limit: float = 0, give_up: GiveUp = never, lend: bool = False,
+                   spare: bool = False,
+                   waiting: Callable[[], ContextManager[object]] = nullcontext) -> Connection:
         """Returns an open connection, to `give` back. After an error, nothing was sent. To `lend`
-        is for a transaction, and `spare` for a call that must not hold up those on `main`."""
-        connection, limit, asked_at = None, limit or self.deadline, now()
+        is for a transaction, whose wait for a connection runs inside `waiting`. A fleet, which has
+        a limit of its own, takes a `spare` one."""
+        limit, asked_at = limit or self.deadline, now()
         if self.sqlite:
-            if not (connection := getattr(self.local, "connection", None)):
-                connection = self.local.connection = self.create()
-            elif connection.busy:  # in a transaction, or interrupted by a signal handler
-                connection = None
-        elif self.single or not (lend or spare):
-            while not await self.gate.enter(limit):
-                if now() - self.answered_at >= limit or give_up():
-                    raise ConnectionLost("the database did not answer another call in time")
-            if self.main.busy:  # as above
-                self.gate.leave()
-            else:
-                connection = self.main
-        if connection is None:
-            try:
-                connection = self.spare.pop()
-            except IndexError:
-                connection = self.create()
+            return await self.take_file(lend)
+        request = Request(self.slots.caller(), self.single or not (lend or spare), spare)
+        try:
+            await self.settle_interrupted(limit)
+            self.slots.join(request)
+            if not (connection := self.slots.serve(request)):
+                with waiting():
+                    connection = await self.wait_in_line(request, limit, give_up)
+            connection.busy = True
+            self.slots.leave_line(request)
+            self.told &= bool(self.slots.line)
+            await self.ping_if_stale(connection)
+            await self.prepare(connection, limit, give_up, asked_at)
+            connection.lent = lend
+            if lend and connection is self.main:  # calls no longer wait for it
+                self.slots.wake_next()
+            return connection
+        except BaseException:
+            self.slots.leave_line(request)
+            self.slots.free_all_of(request)
+            if self.closed:
+                await self.close_idle(self.slots.all())
+            raise
+
+    async def take_file(self, lend: bool) -> Connection:
+        connection: Connection | None = getattr(self.local, "connection", None)
+        if not connection:
+            connection = self.local.connection = self.create()
+        elif connection.busy:  # in a transaction, or interrupted by a signal handler
+            connection = self.create()
         connection.busy = True
         try:
-            if connection.db is None or connection.in_transaction():
-                await self.prepare(connection, limit, give_up, asked_at)
+            await self.prepare(connection, 0)
         except BaseException:
             await self.give(connection)
             raise
         connection.lent = lend
-        if lend and connection is self.main:
-            self.gate.leave()
         return connection
 
+    async def wait_in_line(self, request: Request, limit: float, give_up: GiveUp) -> Connection:
+        """A call waits while the database answers others, and a transaction until `give_up()`."""
+        began = now()
+        while not (connection := self.slots.serve(request)):
+            if request.takes_main:
+                if now() >= began + limit and (now() >= self.answered_at + limit or give_up()):
+                    raise ConnectionLost("the database did not answer another call in time")
+            elif give_up():
+                raise ConnectionLost("no connection was free while the key was owned")
+            elif now() >= began + LONG_WAIT and not self.told:
+                self.told = True
+                warn("a transaction has been waiting for a connection for %s s, because all that"
+                     " the session could open under max_connections=%s are in use; shorten its"
+                     " transactions, or allow more", LONG_WAIT, self.slots.most_shared + 2)
+            if request in self.slots.line[:1] and self.may_grow():
+                self.growing = Detached(self.grow)
+                await self.growing.start(self.runtime)
+            await self.runtime.sleep(0.25, request.sleepers, lambda: self.slots.serve(request))
+        return connection
+
+    def may_grow(self) -> bool:
+        in_outage = self.dialer.pause and now() < self.dialer.next_at + GROWTH_PAUSE
+        return (self.slots.has_room() and (not self.growing or self.growing.ended)
+                and now() >= self.grow_at and not (in_outage or self.closed))
+
+    async def grow(self) -> None:
+        """Opens further connections while there is a line. Nobody depends on any of them."""
+        while self.slots.line and now() >= self.grow_at and not self.closed and (
+                connection := self.slots.claim_closed(Request(), self.slots.shared)):
+            try:
+                if not connection.db:  # or a transaction has opened it just before the claim
+                    await self.dialer.log_in(connection, self.deadline, lambda: self.closed)
+                    connection.idle_since = now()
+            except Exception:
+                self.grow_at = now() + GROWTH_PAUSE
+            finally:
+                self.slots.free(connection)
+        if self.closed:
+            await self.close()
+
+    async def settle_interrupted(self, limit: float) -> None:
+        """Keeps a statement from overtaking an interrupted one on another connection."""
+        for connection in list(self.interrupted):
+            request, end = Request(self.slots.caller()), now() + limit
+            try:
+                while connection in self.interrupted and now() < end:
+                    if not self.slots.claim(request, [connection]):  # its user settles it
+                        await self.runtime.sleep(0.005, [], never)
+                    else:
+                        await self.settle(connection, limit)
+            finally:
+                self.slots.free_all_of(request)
+
+    async def settle(self, connection: Connection, limit: float) -> None:
+        if isinstance(connection, PostgresConnection) and connection.db:
+            if connection.in_transaction():
+                await connection.settle(limit)
+        self.interrupted.discard(connection)
+
+    async def ping_if_stale(self, connection: Connection) -> None:
+        """A connection that was dropped in silence would cost its call a whole deadline."""
+        if (connection.idle_since > max(now() - PING_AFTER, self.broke_at) or not connection.db
+                or connection.in_transaction()):
+            return
+        sent = now()
+        with ignoring_database_errors():
+            await connection.run(PING, (), PING_DEADLINE)
+            return
+        await connection.close()
+        await self.close_idle(self.slots.all(), since=sent)
+
     async def give(self, connection: Connection) -> None:
-        gated = connection is self.main and not connection.lent
         try:
-            if self.closed or (
-                    connection is not getattr(self.local, "connection", None) if self.sqlite
-                    else connection is not self.main and len(self.spare) >= MOST_SPARE):
+            connection.idle_since = now()
+            if connection.is_broken():
+                self.broke_at = now()
+            else:
+                self.answered_at = now()
+                if self.slots.most_shared and not self.sqlite and connection.in_transaction():
+                    self.interrupted.add(connection)
+            connection.busy = False  # so that it counts as idle
+            if not self.keeps(connection):
                 await connection.close()
         finally:
             connection.busy = connection.lent = False
-            if gated:
-                self.gate.leave()
-        if connection.db:
-            self.answered_at = now()
-            if connection is not self.main and not self.sqlite:
-                self.spare.append(connection)
+            self.slots.free(connection)
+        if self.closed:  # perhaps just now, when this one was still in use
+            await self.close_idle(self.slots.all())
+
+    def keeps(self, connection: Connection) -> bool:
+        if self.sqlite:
+            return not self.closed and connection is getattr(self.local, "connection", None)
+        # The other users of the application's pool may be waiting for it.
+        return not (getattr(connection.db, "_pool", None) and connection in self.slots.spare
+                    and self.slots.has_too_many_idle())
+
+    async def close_idle(self, connections: list[Connection], since: float = math.inf) -> None:
+        request = Request(self.slots.caller())
+        for connection in connections:
+            if connection.db and connection.idle_since <= since:
+                try:
+                    if self.slots.claim(request, [connection]):
+                        await connection.close()
+                finally:
+                    self.slots.free_all_of(request)
+
+    async def close_surplus(self) -> None:
+        with suppress(Exception):  # of the application's pool, which must not end the renewals
+            await self.close_idle(self.slots.surplus(), since=now() - IDLE_LIMIT)
 
     def note_writing(self, is_open: Callable[[], object]) -> None:
         """This thread may hold the SQLite file's write lock for as long as `is_open()`."""
@@ -178,16 +289,9 @@ class Pool:
         self.closed = True
         self.calls.drop_late()
         own, self.local = getattr(self.local, "connection", None), threading.local()
-        spare, self.spare = self.spare, []
-        for connection in own, *spare:
-            if connection and not connection.busy:
-                await connection.close()
-        if await self.gate.enter(0):
-            try:
-                if not self.main.busy:
-                    await self.main.close()
-            finally:
-                self.gate.leave()
+        if own and not own.busy:
+            await own.close()
+        await self.close_idle(self.slots.all())
 
     def leave_to_parent(self) -> None:
         """After a fork. psycopg itself never closes a connection of another process."""

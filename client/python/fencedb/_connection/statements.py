@@ -92,6 +92,7 @@ GREET = Read("SELECT current_setting('transaction_isolation') = 'read committed'
              " to_regprocedure('fence.fence_resign(text, text, text)') IS NOT NULL,"
              " EXISTS (SELECT FROM pg_catalog.pg_proc WHERE proname = 'fence_once'"
              " AND pronamespace = to_regnamespace('fence'))")
+PING = Read("SELECT 1")
 DISTRIBUTED = Read("SELECT EXISTS (SELECT FROM pg_catalog.pg_class WHERE relname = 'distributed'"
                    " AND relnamespace = to_regnamespace('fence_internal'))")
 JOIN = Sql("", "SELECT txid_current(), fence.fence_assert(?, ?, ?, ?)::text")

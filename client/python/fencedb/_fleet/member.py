@@ -14,7 +14,7 @@ from .._clock import now
 from .._connection import statements as sql
 from .._connection.pool import twice
 from .._errors import SetupError
-from .._lease.campaign import try_once
+from .._lease.poll import try_once
 from .._lease.session_state import SessionState
 from .._lease.states import Lease
 from .._logger import escape, logger, summary

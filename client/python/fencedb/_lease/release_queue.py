@@ -1,5 +1,6 @@
 """Releases keys, leaves lines and cancels statements, in the background after a failure."""
 import math
+from contextlib import suppress
 from typing import Any, Callable, NamedTuple
 
 from .._clock import now
@@ -30,6 +31,9 @@ class ReleaseQueue:
     def __init__(self, pool: Pool, seconds: float, sleepers: list[Callable[[], object]]) -> None:
         self.pool, self.sleepers = pool, sleepers  # woken when the background has ended
         self.pending: dict[Message, Lease | None] = {}  # sent in this order
+        self.senders: dict[Message, object] = {}  # the thread or task that is sending each
+        self.watchers: list[Callable[[], object]] = []  # woken when one of those has finished
+        self.on_release: Callable[[tuple[str, ...]], object] = lambda name: None
         self.seconds = seconds  # of a lease
         self.rejected_at: dict[Message, float] = {}  # when the database first failed to run it
         self.failure: Exception | None = None  # of the background, until one is sent
@@ -38,7 +42,7 @@ class ReleaseQueue:
 
     async def release(self, lease: Lease, at_once: bool) -> bool:
         self.pending[release_of(lease.me)] = lease
-        return await self.submit(release_of(lease.me), at_once)
+        return await self.deliver(release_of(lease.me), at_once)
 
     def is_releasing(self, lease: Lease) -> bool:
         return release_of(lease.me) in self.pending
@@ -50,6 +54,9 @@ class ReleaseQueue:
     async def submit(self, message: Message, at_once: bool = True) -> bool:
         """False if it was left to the background."""
         self.queue(message)
+        return await self.deliver(message, at_once)
+
+    async def deliver(self, message: Message, at_once: bool) -> bool:
         try:
             if at_once:
                 await twice(lambda: self.send(message))
@@ -65,11 +72,46 @@ class ReleaseQueue:
     def start(self) -> None:
         if not self.pending:
             self.pool.outage.forget(self)
-        elif not self.running:
+        elif not self.running and self.unattended():
             self.running = True
             self.pool.runtime.spawn(self.keep_sending)
 
+    def unattended(self) -> list[Message]:
+        return [one for one in list(self.pending) if one not in self.senders]
+
+    def keep_resigning(self, who: tuple[str, ...], unanswered_at: float) -> None:
+        """A poll whose connection was closed may yet win, even after a resignation or a release.
+        So this resigns for a lease, ever less often."""
+        began, end = now(), unanswered_at + max(self.seconds, self.pool.deadline)
+
+        async def resign() -> None:
+            while now() < end:
+                await self.pool.runtime.sleep(max(RELEASE_PAUSE, (now() - began) / 4), [], never)
+                if Message(who[:2], sql.RESIGN, who) not in self.pending:
+                    with suppress(Exception):
+                        await self.pool.call(sql.RESIGN, who)
+        if began < end:
+            self.pool.runtime.spawn(resign)
+
     async def send(self, message: Message) -> None:
+        """If another thread or task is sending it, this waits a while for that one instead."""
+        me, end = self.pool.runtime.me(), now() + RELEASE_DEADLINE
+        try:
+            while self.senders.setdefault(message, me) != me:
+                if now() >= end or self.pool.may_block_itself():
+                    return
+                await self.pool.runtime.sleep(end - now(), self.watchers,
+                                              lambda: message not in self.senders)
+            if message in self.pending:
+                await self.send_now(message)
+        finally:
+            if self.senders.get(message) == me:
+                self.senders.pop(message, None)
+                wake(self.watchers)
+                if self.until < math.inf:  # the session is closing, and waits for this
+                    wake(self.sleepers)
+
+    async def send_now(self, message: Message) -> None:
         pool, lease = self.pool, self.pending.get(message)
         sent = False
         try:
@@ -98,9 +140,12 @@ class ReleaseQueue:
                 warn("could not %s %s: %s", action, describe(*message.name), one_line(error))
         if sent and lease:
             lease.log_released()
+            self.keep_resigning((*lease.name, lease.me[3]), lease.unanswered_at)
         self.failure = None
         self.pending.pop(message, None)
         self.rejected_at.pop(message, None)
+        if sent and message.query is sql.RELEASE:
+            self.on_release(message.name)
         if sent and not self.pending:
             pool.outage.succeeded(self)
 
@@ -113,8 +158,8 @@ class ReleaseQueue:
     async def keep_sending(self) -> None:
         while True:
             self.running = False  # before the test, so that no new entry is missed
-            if not self.pending or now() >= self.until:
-                for lease in list(self.pending.values()):
+            if not (messages := self.unattended()) or now() >= self.until:
+                for lease in map(self.pending.get, messages):
                     if lease and lease.release_unlogged:
                         lease.log_not_released(one_line(self.failure) if self.failure
                                                else "the session has closed")
@@ -122,7 +167,7 @@ class ReleaseQueue:
                 return wake(self.sleepers)
             self.running = True
             try:
-                for message in list(self.pending):
+                for message in messages:
                     await twice(lambda: self.send(message))
             except Exception as error:
                 if is_of_database(error) and not (isinstance(error, Locked)

@@ -58,6 +58,7 @@ class Renewal:
                 raise RuntimeError("the session is in use by the event loop of another thread")
             self.sleepers = []  # a future of a closed loop cannot be woken
             self.releases.sleepers, self.releases.running = self.sleepers, False
+            self.releases.senders.clear()
             self.releases.start()
             self.pool.renewing = self.pool.create()
             self.start()
@@ -83,6 +84,7 @@ class Renewal:
             while not self.stopped and connection in self.running:
                 await self.renew_due(connection)
                 self.releases.start()  # a loss may have queued a CANCEL
+                await self.pool.close_surplus()
                 # Timers stand still while the machine is suspended, and new owners wake nobody.
                 await self.runtime.sleep(min(self.due_at - now(), self.seconds / 10, 1),
                                          self.sleepers, lambda: self.stopped)

@@ -10,7 +10,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Callable, Coroutine
 
-from .._arguments import Duration, label_text, lease_seconds, stall_seconds
+from .._arguments import Duration, connection_count, label_text, lease_seconds, stall_seconds
 from .._clock import now
 from .._connection.pool import Pool
 from .._connection.transient_errors import is_of_database, is_transient
@@ -19,6 +19,7 @@ from .._runtime import GiveUp, Runtime, Wait, never, running_loop, wake
 from .renewal import Renewal
 from .stall_watch import StallWatch
 from .states import Lease, Settings
+from .waiters import Waiters
 
 sessions: dict[int, weakref.ref[SessionState]] = {}
 # The latest keys that were released inside a transaction of the application, which may still be
@@ -53,11 +54,13 @@ if hasattr(os, "register_at_fork"):
 
 class SessionState:
     def __init__(self, connect: Callable[[], Any], runtime: Runtime, lease: Duration,
-                 label: str | None, max_stall: Duration | None, single: bool = False) -> None:
+                 label: str | None, max_stall: Duration | None, max_connections: int | None = None,
+                 single: bool = False) -> None:
         self.runtime, self.seconds, self.given_label = runtime, lease_seconds(lease), label
         self.given_max_stall = stall_seconds(max_stall, self.seconds)
         self.max_stall = self.given_max_stall or math.inf
-        self.create_pool = partial(Pool, connect, runtime, single, self.seconds)
+        self.create_pool = partial(Pool, connect, runtime, single, self.seconds,
+                                   connection_count(max_connections))
         self.start_afresh()
 
     def start_afresh(self) -> None:
@@ -66,6 +69,8 @@ class SessionState:
         self.renewal = Renewal(self.pool, self.seconds,
                                StallWatch(self.label, self.seconds, self.given_max_stall))
         self.releases = self.renewal.releases
+        self.waiters = Waiters(most_turns=max(self.pool.slots.most_shared // 2, 1))
+        self.releases.on_release = self.waiters.note_release
         self.opening = self.runtime.Gate()
         self.settings: Settings | None = None  # known once it has connected
         self.closed = False

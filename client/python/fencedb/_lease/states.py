@@ -46,6 +46,7 @@ class Lease:
     superseded = False  # some call was refused with one of those codes, even after a loss
     release_sent = False  # even without an answer, or in the application's transaction
     release_unlogged = False  # it was held until its release, whose result is not yet known
+    unanswered_at = -math.inf  # as in the Place that has won it
 
     def __init__(self, namespace: str, key: str) -> None:
         self.name = namespace, key

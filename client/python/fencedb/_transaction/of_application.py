@@ -161,5 +161,6 @@ async def release_in(ownership: Ownership, joined: Joined) -> None:
     session.renewal.drop(lease)
     lease.log_released()
     left_open[(session.pool.place, *lease.name)] = lease.holder, joined.xid, lease.me
+    session.waiters.note_release(lease.name)
     for oldest in list(left_open)[:-1000] if len(left_open) > 2000 else ():
         left_open.pop(oldest, None)

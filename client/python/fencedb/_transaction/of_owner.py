@@ -71,7 +71,9 @@ class Transaction:
         """Takes a connection, begins and asserts. After ConnectionLost it can be repeated."""
         ownership = self.ownership
         ownership.require_key()
-        self.connection = ownership.connection = await self.pool.take(0, self.lease.loss, lend=True)
+        self.connection = ownership.connection = await self.pool.take(
+            0, self.lease.loss, lend=True, spare=bool(ownership.turns),
+            waiting=self.lease.progress.waiting)
         try:
             if ownership.may_cancel():
                 pid, txid = await self.begin_with_backend()

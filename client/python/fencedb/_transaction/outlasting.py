@@ -7,7 +7,7 @@ import os
 
 from .._connection.postgresql import BROKEN, IDLE, INERROR
 from .._errors import FenceError
-from .._lease.campaign import outlasted
+from .._lease.own_traces import outlasted
 from .assertion import CurrentAssertion
 from .job_steps import JobSteps
 from .owner_calls import Ownership

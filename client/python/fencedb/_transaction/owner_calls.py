@@ -10,7 +10,7 @@ from .._connection.connection import ENDED, Connection, first
 from .._connection.pool import twice
 from .._connection.transient_errors import is_disconnect, refusal_in
 from .._errors import Conflict, ConnectionLost, FenceError, Refused
-from .._lease.campaign import Candidate
+from .._lease.candidate import Candidate
 from .._lease.release_queue import Message
 from .._lease.states import State
 from .application_drivers import Joined
