@@ -116,6 +116,11 @@ const OPTIONS = {
   handleSignals: ofType('boolean'),
   retry: ofType('boolean'),
   requireOwner: ofType('boolean'),
+  maxConnections(name, value) {
+    if (Number.isSafeInteger(value) && value >= 3) return;
+    throw new RangeError(`${name} must be an integer of at least 3, not ${inspect(value)}:`
+      + ' renewals, calls and transactions each need a connection');
+  },
   label(name, value) {
     if (Buffer.byteLength(text(name, value)) > 255) throw new RangeError('label is over 255 bytes');
   },

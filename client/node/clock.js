@@ -42,4 +42,4 @@ const unlessAborted = (promise, signal) => new Promise((resolve, reject) => {
   promise.then(resolve, reject).finally(() => signal?.removeEventListener('abort', abort));
 });
 
-module.exports = { after, now, pause, unlessAborted };
+module.exports = { LONGEST, after, now, pause, unlessAborted };

@@ -22,7 +22,7 @@ export type Connection = SqliteDatabase | PgClient;
 /**
  * Returns a new connection each time it is called. Fence closes those connections. `() =>
  * pool.connect()` works too: a session keeps two of the pool's clients, and takes one more for each
- * `transaction`.
+ * `transaction`. With `maxConnections`, it keeps up to that many, so the pool must have more.
  */
 export type Connect<Db> = () => Db | PromiseLike<Db>;
 /**
@@ -122,6 +122,17 @@ export interface SessionOptions<D = number> {
   maxStall?: D;
 }
 
+/** Options that only `Session` has. */
+export interface ConnectionOptions {
+  /**
+   * The most connections to PostgreSQL, at least 3. One renews, one is kept for calls such as
+   * `acquire`, and calls and transactions share the rest in order of arrival. A transaction waits
+   * for a connection while its key is owned. Nested transactions, and a fleet's two, may exceed the
+   * limit. By default, calls use one connection, and transactions have no limit. SQLite ignores it.
+   */
+  maxConnections?: number;
+}
+
 /** Options of every call that takes a key. */
 export interface HoldOptions<D = number> {
   /**
@@ -151,6 +162,10 @@ export interface AcquireOptions<D = number> extends HoldOptions<D> {
   /**
    * Milliseconds to wait for the key, and for a database that is unavailable. The default is no
    * limit. Without a limit, a session that has never reached the database fails at once.
+   *
+   * On PostgreSQL, a positive wait ends at most 2 s late, or 3 s for `Owner.acquire` and
+   * `Owner.run`, with `ConnectionLost` if the database has not answered. Only a session's first
+   * connection may take longer. 0 makes one attempt, even if other calls wait for the key.
    */
   wait?: D;
 }
@@ -351,7 +366,7 @@ export class Session<Db extends Connection = Connection> {
    * @param connect Opens a connection. It is called again for renewals and to reconnect.
    * @param options May be left out.
    */
-  constructor(connect: Connect<Db>, options?: SessionOptions<Duration>);
+  constructor(connect: Connect<Db>, options?: SessionOptions<Duration> & ConnectionOptions);
 
   /**
    * Waits in line for a key. With `work`, it calls `work`, releases the key however `work` ends,

@@ -1,6 +1,7 @@
 'use strict';
 // Ownership of one key. index.d.ts documents the public members.
 const check = require('./arguments');
+const { pause } = require('./clock');
 const { SQL } = require('./connection/statements');
 const { hooks, only } = require('./current');
 const { escape } = require('./errors');
@@ -13,6 +14,8 @@ const { OwnerCalls } = require('./transaction/owner_calls');
 const { get, put } = require('./transaction/values');
 const { wrap } = require('./transaction/wrapped_pool');
 /** @import { Key } from './index' */
+
+const CLOSE_WAIT = 1000;  // after a limited wait, for a poll or resignation that is still under way
 
 /**
  * Calls `work`, and gives the key up however it ends. It is not a public member.
@@ -68,8 +71,9 @@ class Owner {
     try {
       return await take(lease, given, () => new Owner(lease));
     } catch (error) {
-      const closed = session.close();
-      if (!given.signal?.aborted) await closed;
+      const ended = new AbortController(), limited = given.wait && given.wait < Infinity;
+      const closed = session.close().then(() => ended.abort());
+      if (!given.signal?.aborted) await (limited ? pause(CLOSE_WAIT, ended.signal) : closed);
       throw error;
     }
   }

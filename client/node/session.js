@@ -1,5 +1,5 @@
 'use strict';
-// Many keys on two connections. index.d.ts documents the members.
+// Many keys on few connections. index.d.ts documents the members.
 const check = require('./arguments');
 const { shardOf } = require('./fleet/hash');
 const { Member } = require('./fleet/member');
@@ -11,7 +11,7 @@ const { Job } = require('./lease/job');
 const { SessionState } = require('./lease/session_state');
 const { Lease } = require('./lease/states');
 const { Owner, within } = require('./owner');
-/** @import { Duration, Key, SessionOptions } from './index' */
+/** @import { ConnectionOptions, Duration, Key, SessionOptions } from './index' */
 
 /**
  * The database would object only in the background.
@@ -23,9 +23,12 @@ const namesOfHandle = (namespace, key) =>
 class Session {
   #state;
 
-  /** @param {() => unknown} connect @param {SessionOptions<Duration>} [options] */
+  /**
+   * @param {() => unknown} connect @param {SessionOptions<Duration> & ConnectionOptions} [options]
+   */
   constructor(connect, options) {
-    this.#state = new SessionState(connect, check.options(options, ...check.SESSION));
+    const given = check.options(options, ...check.SESSION, 'maxConnections');
+    this.#state = new SessionState(connect, given);
   }
 
   /** @type {(namespace: string, key: Key, ...rest: any[]) => Promise<any>} */

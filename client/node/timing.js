@@ -13,6 +13,14 @@ module.exports = {
   RELEASE_DEADLINE: 2000,
   RELEASE_PAUSE: 200,
   TERM_INTERVAL: 250,
+  LONGEST_POLL_PAUSE: 500,
+  EAGER_POLL_PAUSE: 100,  // for each key that the session waits for
+  EAGER_WAIT: 5000,
+  WAIT_OVERRUN: 2000,
+  IDLE_LIMIT: 5000,
+  PING_AFTER: 10_000,
+  PING_DEADLINE: 1000,
+  GROWTH_PAUSE: 5000,
   callDeadline,
   /** @type {Timer} Deferred triggers can make a commit slow. */
   commitDeadline: (lease) => Math.max(callDeadline(lease), lease),

@@ -2,6 +2,7 @@
 // One connection that is opened on demand, and opened again after it broke. Its engine is known
 // only once `connect` has returned. postgresql.js and sqlite.js have the two kinds. `call` has the
 // rule that each call of the client commits by itself, at READ COMMITTED.
+const { now } = require('../clock');
 const { withoutOwner } = require('../current');
 const { ConnectionLost, FenceError, SetupError, driverError, refusalIn } = require('../errors');
 const { cancel } = require('./cancel_statement');
@@ -19,6 +20,9 @@ const { isBreak, isFatal, lost } = require('./transient_errors');
  * @typedef {object} Limits
  * @property {number} [deadline] in milliseconds; on SQLite it only shortens the wait for the lock
  * @property {() => void} [guard] throws to end a wait
+ * @property {() => void} [onBreak] hears of each attempt whose connection failed
+ * @property {object} [series] calls that have the same one are sent one after another
+ * @property {boolean} [kept] the call must use the connection that is kept for calls
  */
 
 const FORMS = 'a new pg.Client or better-sqlite3 Database each time, or pool.connect()';
@@ -59,11 +63,13 @@ class Connection {
   distributed = false;
   /** The database has PostgreSQL's extension, not the SQL edition. */
   extension = false;
+  /** When PostgreSQL last answered a statement of the client's. */
+  answeredAt = 0;
   queue = new Queue();
   #connect;
   /** Null while it is closed. @type {Engine | null} */
   #engine = null;
-  timer = new Deadline(() => this.close(this.#overdue));
+  timer = new Deadline(() => this.broke(this.#overdue));
   #connecting = false;
   #ended = false;
   #probed = false;
@@ -167,8 +173,9 @@ class Connection {
     this.#probed = true;
   }
 
+  get prepared() { return this.#probed && Boolean(this.db); }
   /** Whether `run` alone commits a statement at READ COMMITTED. */
-  get ready() { return this.#probed && this.#readCommitted && this.db && !this.inTransaction; }
+  get ready() { return this.prepared && this.#readCommitted && !this.inTransaction; }
 
   /**
    * Runs and commits a statement at READ COMMITTED. The caller has the queue's turn.
@@ -221,7 +228,7 @@ class Connection {
     if (error instanceof FenceError) return error;
     const cause = driverError(error);
     const broke = isFatal(cause) || (cut || !this.db) && isBreak(cause);
-    if (broke && !cut) this.close();
+    if (broke && !cut) this.broke();
     return broke ? lost(cause) : refusalIn(cause) ?? error;
   }
 
@@ -237,6 +244,12 @@ class Connection {
   }
 
   close(message = 'it was closed') { discard(this.#detach(message)); }
+
+  /** Closes it after a failure that the session's others may share. @param {string} [message] */
+  broke(message) {
+    if (this.db && !this.#connecting) this.dialer.brokeAt = now();
+    this.close(message);
+  }
 
   /** Like `close`, but a running statement is cancelled first, in the background. */
   interrupt() {

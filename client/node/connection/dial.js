@@ -10,6 +10,8 @@ class Dialer {
   hasConnected = false;
   /** The server that it connected to last, if any. */
   host = '';
+  /** When an open connection last broke. */
+  brokeAt = -Infinity;
   #refusalLimit;
   /** Since when every login has been refused. */
   #refusedAt = Infinity;

@@ -1,19 +1,27 @@
 'use strict';
-// A session's connections: one for short calls, one for renewals, and more for transactions.
+// A session's connections: one for short calls, one for renewals, and further ones.
+const { now } = require('../clock');
 const { ConnectionLost, Unconfirmed } = require('../errors');
+const { PING_AFTER, PING_DEADLINE } = require('../timing');
 const { Connection } = require('./connection');
+const { Further } = require('./further');
 const { Queue } = require('./queue');
+const { SQL } = require('./statements');
+/** @import { Limits } from './connection' */
 
-const MOST_IDLE = 2;  // further connections that stay open after a burst of transactions
+/** @typedef {<T>(send: (on: Connection) => Promise<T>, limits?: Limits) => Promise<T>} Use */
 
 class Pool {
   /** The cancellations of statements that are under way. @type {Set<unknown>} */
   cancels = new Set();
   sqliteWriters = new Queue();
+  /** When `open` first succeeded. */
+  startedAt = Infinity;
   #renewals;
-  /** Connections for transactions, all and idle. @type {Connection[]} */
-  #further = [];
-  #idle = /** @type {Connection[]} */ ([]);
+  /** @type {Promise<void> | undefined} */
+  #opening;
+  /** @type {WeakMap<object, Queue>} */
+  #series = new WeakMap();
   /** `connect` gave a single owner no second connection, so it renews between its calls. */
   #sharing = false;
 
@@ -21,10 +29,11 @@ class Pool {
    * @param {() => unknown} connect @param {number} deadline
    * @param {import('../logger').SessionLogger} logger @param {import('./dial').Dialer} dialer
    */
-  constructor(connect, deadline, logger, dialer) {
+  constructor(connect, deadline, logger, dialer, maxConnections = Infinity) {
     this.newConnection = (limit = deadline) => new Connection(connect, limit, logger, dialer);
     this.calls = this.newConnection();
     this.#renewals = this.newConnection();
+    this.further = new Further(this.newConnection, maxConnections - 2);
   }
 
   /** On SQLite, a second connection would only wait for the first one's lock. */
@@ -38,6 +47,13 @@ class Pool {
    * @param {boolean} proven a campaign has been answered @param {boolean} alone for a single owner
    */
   async open(proven, alone) {
+    await (this.#opening ??= this.#open(proven, alone)
+      .finally(() => { this.#opening = undefined; }));
+    this.startedAt = Math.min(this.startedAt, now());
+  }
+
+  /** @type {Pool['open']} */
+  async #open(proven, alone) {
     const { calls } = this, renewals = this.#renewals;
     if (!calls.db || !proven) await calls.queue.run(() => calls.prepare());
     if (calls.sqlite || this.#sharing || renewals.db) return;
@@ -51,34 +67,81 @@ class Pool {
   }
 
   /**
-   * Sends on `calls`. That may have been closed unnoticed while idle, so a new one gets a chance.
-   * @type {<T>(send: () => Promise<T>, limits?: import('./connection').Limits) => Promise<T>}
+   * Like `use`, but the connection may have been closed unnoticed, so another one gets a chance.
+   * @type {Use}
    */
   inTurn(send, limits) {
-    return this.calls.queue.run(async () => {
-      try {
-        limits?.guard?.();
-        return await send();
-      } catch (error) {
-        if (!(error instanceof ConnectionLost) || error instanceof Unconfirmed) throw error;
-        limits?.guard?.();
-        return send();
-      }
+    /** @param {Connection} connection */
+    const attempt = async (connection) => {
+      limits?.guard?.();
+      return send(connection).catch((error) => {
+        if (error instanceof ConnectionLost) limits?.onBreak?.();
+        throw error;
+      });
+    };
+    return this.use((connection) => attempt(connection).catch((error) => {
+      if (!(error instanceof ConnectionLost) || error instanceof Unconfirmed) throw error;
+      return connection === this.calls ? attempt(connection) : this.#useKept(attempt);
+    }), limits);
+  }
+
+  /** Lends a connection for a short call. @type {Use} */
+  use(send, { series, kept } = {}) {
+    if (!this.further.limited || this.calls.sqlite) return this.#useKept(send);
+    const queue = series && this.#series.get(series) || new Queue();
+    if (series) this.#series.set(series, queue);
+    // In an outage, one attempt to connect is enough.
+    return queue.run(() => kept || !this.calls.prepared ? this.#useKept(send) : this.#useAny(send));
+  }
+
+  /** @type {Use} */
+  #useKept(send) { return this.calls.queue.run(() => this.#sendOnKept(send)); }
+
+  /** The caller has its queue's turn. @type {Use} */
+  #sendOnKept(send) {
+    const { calls } = this;
+    return this.verify(calls)?.then(() => send(calls)) ?? send(calls);
+  }
+
+  /** Waits for the kept connection and for a further one, and takes the first. @type {Use} */
+  async #useAny(send) {
+    const { calls, further } = this;
+    if (calls.queue.idle) return this.#useKept(send);
+    /** @type {Connection} */
+    const connection = await new Promise((resolve) => {
+      const admit = (given = calls) => {
+        calls.queue.withdraw(admit);
+        further.withdraw(admit);
+        resolve(given);
+      };
+      calls.queue.ask(admit);
+      further.ask(admit, 'call');
     });
+    try {
+      if (connection === calls) return await this.#sendOnKept(send);
+      await this.verify(connection);
+      if (connection.db) await connection.prepare().catch(() => connection.close());
+      if (connection.db) return await send(connection);
+    } finally {
+      if (connection === calls) calls.queue.leave();
+      else further.giveBack(connection);
+    }
+    return this.#useAny(send);
   }
 
-  /** A connection for a transaction. */
-  take() {
-    const connection = this.#idle.pop() ?? this.newConnection();
-    if (!this.#further.includes(connection)) this.#further.push(connection);
-    return connection;
-  }
-
-  /** @param {Connection} connection */
-  giveBack(connection) {
-    connection.giveBack();
-    if (this.#idle.length < MOST_IDLE) this.#idle.push(connection);
-    else this.#further.splice(this.#further.indexOf(connection), 1)[0].close();
+  /**
+   * Pings a connection that may have died while idle, and closes it unless it answers. A statement
+   * would wait for its whole deadline. Returns nothing if there is no doubt.
+   * @param {Connection} connection
+   */
+  verify(connection) {
+    const { answeredAt, db, dialer, sqlite } = connection;
+    if (!db || sqlite || this.#sharing) return;
+    if (answeredAt > Math.max(now() - PING_AFTER, dialer.brokeAt)) return;
+    return connection.run(SQL.ping, [], { deadline: PING_DEADLINE }).catch(() => {
+      connection.close();
+      this.closeIdle();
+    });
   }
 
   /** Ends a transaction, and cancels its statement. @param {Connection} connection */
@@ -90,13 +153,14 @@ class Pool {
 
   /** After one connection has failed, each idle one might cost another deadline. */
   closeIdle() {
-    for (const connection of this.#idle) connection.close();
+    this.further.closeIdle();
     if (this.calls.queue.idle) this.calls.close();
   }
 
   async close() {
     await Promise.all(this.cancels);  // the process may exit next
-    for (const connection of [this.calls, this.#renewals, ...this.#further]) connection.end();
+    for (const connection of [this.calls, this.#renewals]) connection.end();
+    this.further.close();
   }
 }
 

@@ -1,5 +1,6 @@
 'use strict';
 // A Client of node-postgres, for as long as a Connection has it.
+const { now } = require('../clock');
 const { SetupError, Unconfirmed, quoted, refusalIn } = require('../errors');
 const { withSecret } = require('./secret');
 const { SQL } = require('./statements');
@@ -30,7 +31,7 @@ SETUP['42P01'] = SETUP['3F000'];
 const FIRST_CALLS = [SQL.campaign, SQL.tryAcquire, SQL.acquire, SQL.claim, SQL.once, SQL.members,
   SQL.takenShards, SQL.locate];
 /** These succeed on a read-only server too. */
-const OPENINGS = [SQL.probe, SQL.begin, SQL.beginReadCommitted];
+const OPENINGS = [SQL.probe, SQL.ping, SQL.begin, SQL.beginReadCommitted];
 
 /**
  * Two statements in one round trip, as a submittable of node-postgres, which pg-cursor is too. Both
@@ -126,7 +127,7 @@ class Postgresql {
     const { db } = this;
     this.#listeners = [
       // Without a listener, an eviction would end the process.
-      [db, 'error', (error) => this.#connection.close(error.message)],
+      [db, 'error', (error) => this.#connection.broke(error.message)],
       [db, 'notice', (notice) => this.#takeNotice(notice)],
       [db.connection, 'readyForQuery', (ready) => { this.#status = ready.status; }],
     ];
@@ -183,6 +184,7 @@ class Postgresql {
       db.query(query, (/** @type {any} */ error, /** @type {any} */ result) => {
         if (this.#connection.db !== db) return;
         this.#connection.timer.disarm();  // or a close in #failure would replace the error
+        this.#connection.answeredAt = now();
         if (this.#untried && !error && !OPENINGS.includes(sql)) {
           this.#untried = false;
           this.#connection.dialer.recovered();
@@ -204,7 +206,7 @@ class Postgresql {
     // An error that is not the server's, such as query_timeout, leaves the reply outstanding.
     const broke = !error.severity || isFatal(error);
     // After 25006, a new connection may lead to the new primary.
-    if (broke || error.code === '25006') this.#connection.close();
+    if (broke || error.code === '25006') this.#connection.broke();
     if (error.code === '25006') this.#connection.dialer.failed();
     if (broke) return lost(error);
     const advice = FIRST_CALLS.includes(sql) && (error.code !== '42501' ? SETUP[error.code]

@@ -3,8 +3,8 @@
 
 class Queue {
   #free;
-  /** @type {((value?: unknown) => void)[]} */
-  #waiting = [];
+  /** @type {Set<(value?: unknown) => void>} */
+  #waiting = new Set();
 
   constructor(turns = 1) { this.#free = turns; }
 
@@ -13,13 +13,23 @@ class Queue {
 
   /** Takes the next turn, which the caller must end with `leave`. */
   enter() {
-    if (!this.idle) return new Promise((resolve) => { this.#waiting.push(resolve); });
+    if (!this.idle) return new Promise((resolve) => { this.#waiting.add(resolve); });
     this.#free -= 1;
   }
 
+  /** Like `enter`, but calls `admit`, perhaps at once. @param {() => void} admit */
+  ask(admit) {
+    if (!this.idle) return void this.#waiting.add(admit);
+    this.#free -= 1;
+    admit();
+  }
+
+  /** @param {() => void} admit */
+  withdraw(admit) { this.#waiting.delete(admit); }
+
   leave() {
-    const next = this.#waiting.shift();
-    if (next) next();
+    const [next] = this.#waiting;
+    if (this.#waiting.delete(next)) next();
     else this.#free += 1;
   }
 

@@ -72,6 +72,7 @@ const SQL = {
     + ` pg_catalog.current_setting('transaction_isolation'), ${DISTRIBUTED}, ${EXTENSION}`,
   "SELECT json_extract(fence_capabilities(), '$.format') + 0 >= 6,"
     + " EXISTS (SELECT 1 FROM pragma_function_list WHERE name = 'fence_once')"),
+  ping: read('SELECT 1'),
   once: answer('fence_once', 8, 2),
   campaign: answer('fence_campaign', 5, 2),
   tryAcquire: answer('try_fence_acquire', 3),

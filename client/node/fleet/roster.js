@@ -26,7 +26,9 @@ class Roster {
   /** @param {Sql} sql @param {unknown[]} values @param {AbortSignal} signal */
   async #read(sql, values, signal) {
     const { session } = this, guard = () => signal.throwIfAborted();
-    const { rows } = await session.call(sql, values, { guard }).catch((error) => {
+    // A member watches the connection of its polls, and closes it if that delays its leaving.
+    const kept = sql !== SQL.locate;
+    const { rows } = await session.call(sql, values, { guard, kept }).catch((error) => {
       guard();
       if (!session.calls.old || !session.calls.db || isTransient(error)) throw error;
       throw new SetupError('a fleet needs Fence 0.3 or later in the database; install or upgrade it'

@@ -1,16 +1,18 @@
 'use strict';
 // Taking a key: by polling for it, or by a claim at a given epoch.
 const { randomUUID } = require('node:crypto');
+const { setImmediate: nextTurn } = require('node:timers/promises');
 const { now, pause, unlessAborted } = require('../clock');
 const { SQL } = require('../connection/statements');
-const { isBusy, isLockedOut, isTransient } = require('../connection/transient_errors');
+const { isBusy, isLockedOut, isTransient, lost } = require('../connection/transient_errors');
 const { ConnectionLost, Contended, Refused, Unconfirmed, UnknownOutcome, errorFor } =
   require('../errors');
-const { renewalInterval } = require('../timing');
+const { WAIT_OVERRUN, renewalInterval } = require('../timing');
 const { releaseOrResign, releasedInside } = require('./release_queue');
 const { scopes } = require('./scope');
+const { Lease } = require('./states');
+const { Busy, Place, Waiter } = require('./waiters');
 /** @import { Job } from './job' */
-/** @import { Lease } from './states' */
 
 const LONG_WAIT = 5000;  // after this, a campaign says whom it waits for
 const COMMIT_WAIT = 1000;  // for a transaction of this process in which the key was released
@@ -21,92 +23,174 @@ const contended = (lease, problem, { label = null, remaining_ms = null, ...rest 
     { namespace: lease.namespace, key: lease.key, ...rest, label, remaining_ms });
 
 class Campaign {
-  #session; #lease; #signal; #limits;
-  /** The database may know the writer. */
-  #sent = false;
+  #session; #lease; #goal; #signal; #limits; #waiter;
+  /** A guess at a deadlock can be wrong, so it ends only a wait that nothing else would. */
+  #endless;
+  /** It is to join the session's queue for the key, and has not yet. */
+  #joins;
+  #hadConnected;
+  #warned = false;
   /** The answer that granted the key, and when it was asked for. */
   #won = { answer: {}, sent: 0 };
-  #position = 0;
-  #movedAt = now();
   /** An obstacle that waiting cannot remove. @type {Error | undefined} */
   #hopeless;
+  /** What has ended the wait. @type {unknown} */
+  #error;
 
-  /** @param {Lease} lease @param {AbortSignal} signal */
-  constructor(lease, signal) {
+  /** @param {Lease} lease @param {Goal} goal @param {AbortSignal} signal */
+  constructor(lease, goal, signal) {
+    const { wait = Infinity } = this.#goal = goal;
     this.#session = lease.session;
     this.#lease = lease;
     this.#signal = signal;
-    this.#limits = { guard: () => signal.throwIfAborted() };
+    this.#limits = { guard: () => signal.throwIfAborted(), kept: Boolean(lease.group) };
+    this.#waiter = new Waiter(lease, wait);
+    this.#endless = wait === Infinity;
+    this.#joins = wait > 0 && !(this.#endless && this.#enclosing.length > 0);
+    this.#hadConnected = lease.session.dialer.hasConnected;
+    signal.addEventListener('abort', () => this.#waiter.wake());
+  }
+
+  get #place() { return this.#waiter.queue.place; }
+
+  /** The sessions in which the caller owns a key of this name. */
+  get #enclosing() {
+    return scopes().filter(({ lease }) => `${lease}` === `${this.#lease}` && !lease.loss)
+      .map(({ lease }) => lease.session);
+  }
+
+  /** Returns whether the key was taken. If not, the database keeps only what a waiter inherits. */
+  async run() {
+    const lease = this.#lease, { label, lease: length, outage, waiters } = this.#session;
+    const won = await this.#persist().catch((error) => {
+      this.#error = error instanceof Unconfirmed ? new UnknownOutcome(error.message) : error;
+      return false;
+    });
+    const { queue } = this.#waiter, { place } = queue, wasLast = this.#waiter.leave();
+    if (lease.epoch && !wasLast) {
+      [queue.place, queue.freed] = [new Place(), false];
+      if (won) queue.report(new Busy({ label, remaining_ms: length }));
+    }
+    if (won) {
+      waiters.held.set(`${lease}`, lease);
+      return true;
+    }
+    outage.forget(lease);
+    if (place.sent && (wasLast || lease.epoch)) await this.#resign(place);
+    if (this.#error !== undefined) throw this.#error;
+    return false;
+  }
+
+  /** @param {Place} place */
+  async #resign({ writer, brokeAt }) {
+    const session = this.#session, { releases } = session, lease = this.#lease, error = this.#error;
+    const candidate = new Lease(session, lease.namespace, lease.key, lease.group);
+    candidate.identify(writer);
+    releases.resignUntil(candidate, brokeAt + session.lease);
+    // After an abort the database has probably answered, and `close` is to wait for this.
+    const failed = error !== this.#signal.reason
+      && (error instanceof ConnectionLost || error instanceof UnknownOutcome || isBusy(error));
+    await releases[failed ? 'giveUpLater' : 'giveUp'](lease.epoch ? lease : candidate);
   }
 
   /**
-   * Returns whether the key was taken. If not, the database keeps nothing of the campaign.
-   * @param {Goal} goal
+   * Resolves to the call's error if the database keeps a limited wait from ending.
+   * @param {AbortSignal} ended
    */
-  async run(goal) {
-    let error;
-    try {
-      if (await this.#persist(goal)) return true;
-    } catch (thrown) {
-      error = thrown;
+  async overrun(ended) {
+    const session = this.#session, { endsAt } = this.#waiter;
+    while (!ended.aborted && now() < endsAt) await pause(endsAt - now(), ended);
+    // The first connection keeps its deadline, because a database may need that long to wake up.
+    for (let ms = WAIT_OVERRUN; ms > 0 && !ended.aborted;) {
+      await pause(Math.min(ms, WAIT_OVERRUN), ended);
+      ms = session.pool.startedAt + WAIT_OVERRUN - now();
     }
-    this.#session.outage.forget(this.#lease);
-    if (this.#sent && this.#lease.writer) {
-      const { releases } = this.#session;
-      if (error instanceof ConnectionLost || isBusy(error)) releases.giveUpLater(this.#lease);
-      else await releases.giveUp(this.#lease);
-    }
-    if (error === undefined) return false;
-    throw error instanceof Unconfirmed ? new UnknownOutcome(error.message) : error;
+    await nextTurn();  // after a pause of this process, the answer may be waiting to be read
+    if (ended.aborted || session.sqlite) return undefined;
+    return this.#error
+      ?? lost({ message: `it had not answered when the wait for ${this.#lease} ended` });
   }
 
-  /** @param {Goal} goal */
-  async #persist({ wait = Infinity, awaitsDatabase = wait < Infinity, epoch, writer, job,
-    answered = false, resumes, standsBy = resumes }) {
-    const session = this.#session, lease = this.#lease, began = now();
-    // A guess at a deadlock can be wrong, so it ends only a wait that nothing else would.
-    const endless = wait === Infinity, { hasConnected } = session.dialer;
-    for (let warned = false; ;) {
-      /** @type {any} */
-      let obstacle;
-      try {
-        await session.pool.open(session.outage.proven, session.alone);
-        if (epoch !== undefined) return await this.#claim(epoch, writer ?? randomUUID());
-        obstacle = await this.#awaitCommit(began, endless);
-        if (!obstacle) {
-          const answer = await this.#poll(began, job);
-          answered = session.outage.proven = true;
-          if (!answer?.owned) session.outage.succeeded(lease);  // a win counts from `#start`
-          if (!answer) return false;
-          obstacle = answer.owned ? await this.#start(this.#won.sent) : this.#wait(answer, endless);
-        }
-        if (!obstacle) return true;
-      } catch (/** @type {any} */ error) {
-        // Otherwise a wrong address, or one that leads to a standby, would never be reported.
-        const misled = !awaitsDatabase && !session.outage.proven
-          && (error instanceof ConnectionLost && !this.#sent && !hasConnected
-            || error?.code === '25006');
-        const outlasted = answered || isTransient(error) || error instanceof Contended;
-        const final = error === this.#hopeless || isLockedOut(error) || this.#signal.aborted;
-        if (misled || final || !outlasted) throw error;
-        obstacle = error;
-      }
-      if (resumes && obstacle.detail?.failover && now() >= session.failoverToldUntil) {
-        session.failoverToldUntil = now() + obstacle.detail.remaining_ms + 1000;
-        this.#tell(obstacle);
-      }
-      if (now() >= began + wait) throw obstacle;
-      if (!(obstacle instanceof Contended)) {
-        session.outage.failed(lease, obstacle);
-      } else if (!warned && now() >= Math.max(began + LONG_WAIT, session.failoverToldUntil)) {
-        warned = true;
-        // To wait is a standby's normal state.
-        this.#tell(obstacle, standsBy && !obstacle.detail.failover ? 'info' : 'warn');
-      }
-      const floor = obstacle.code === 'ZF016' ? 2 * this.#position : 50;
-      const ms = Math.min(Math.max((now() - this.#movedAt) / 10, floor), 500);
-      await pause(Math.min(ms, began + wait - now()), this.#signal);
+  async #persist() {
+    const waiter = this.#waiter, { job } = this.#goal;
+    const guard = (/** @type {unknown} */ news) => {
       this.#signal.throwIfAborted();
+      if (news && !(news instanceof Busy) && this.#isFinal(news)) throw news;
+    };
+    // Behind others, a caller would not notice that it waits for its own transaction.
+    for (let defers = Boolean(this.#endless && this.#releasedInside); ;) {
+      if (this.#joins && !defers) {
+        this.#joins = false;
+        waiter.join(job ? `${job.tick} ${job.minInterval}` : '');
+      }
+      const { queue } = waiter;
+      if (!await waiter.awaitTurn(guard)) throw this.#errorFor(queue.outcome);
+      let outcome;
+      try {
+        outcome = await this.#attempt();
+      } catch (error) {
+        if (error === this.#hopeless || this.#signal.aborted) throw error;
+        queue.report(outcome = error);
+        if (this.#isFinal(error)) throw error;
+      } finally {
+        waiter.endTurn();
+      }
+      if (outcome === true) return true;
+      queue.report(outcome);
+      if (outcome === false) return false;
+      if (outcome) this.#meet(this.#errorFor(outcome));
+      else defers = false;
+    }
+  }
+
+  /**
+   * Returns true if the key is taken, false if the run is not due, and null if the call can now
+   * join its queue. Otherwise it returns the obstacle: an error, or the answer of a poll that lost.
+   */
+  async #attempt() {
+    const session = this.#session, { epoch, writer } = this.#goal, place = this.#place;
+    await session.pool.open(session.outage.proven, session.alone);
+    if (epoch !== undefined) return this.#claim(epoch, writer ?? randomUUID());
+    const uncommitted = await this.#awaitCommit();
+    if (uncommitted || this.#joins) return uncommitted;
+    const polled = await this.#poll();
+    this.#waiter.queue.answered = session.outage.proven = true;
+    if (polled?.owned) return await this.#start(this.#won.sent) ?? true;
+    session.outage.succeeded(this.#lease);  // a win counts from `#start`
+    if (!polled) return false;
+    const { position = 1, ...answer } = polled;
+    delete answer.owned;
+    if (position !== place.position) [place.position, place.movedAt] = [position, now()];
+    return new Busy(answer);
+  }
+
+  /** Whether an error of its own poll, or of the first waiter's, ends it. @param {any} error */
+  #isFinal(error) {
+    const { awaitsDatabase = !this.#endless, answered } = this.#goal;
+    // Otherwise a wrong address, or one that leads to a standby, would never be reported.
+    const misled = !awaitsDatabase && !this.#session.outage.proven
+      && (error instanceof ConnectionLost && !this.#place.sent && !this.#hadConnected
+        || error?.code === '25006');
+    const outlasted = answered || this.#waiter.queue.answered || isTransient(error)
+      || error instanceof Contended;
+    return misled || isLockedOut(error) || !outlasted;
+  }
+
+  /** Logs an obstacle, or throws it if the wait is over. @param {any} obstacle */
+  #meet(obstacle) {
+    const session = this.#session, { began, endsAt } = this.#waiter;
+    const { resumes, standsBy = resumes } = this.#goal;
+    if (resumes && obstacle.detail?.failover && now() >= session.failoverToldUntil) {
+      session.failoverToldUntil = now() + obstacle.detail.remaining_ms + 1000;
+      this.#tell(obstacle);
+    }
+    if (now() >= endsAt) throw obstacle;
+    if (!(obstacle instanceof Contended)) {
+      session.outage.failed(this.#lease, obstacle);
+    } else if (!this.#warned && now() >= Math.max(began + LONG_WAIT, session.failoverToldUntil)) {
+      this.#warned = true;
+      // To wait is a standby's normal state.
+      this.#tell(obstacle, standsBy && !obstacle.detail.failover ? 'info' : 'warn');
     }
   }
 
@@ -116,11 +200,12 @@ class Campaign {
       { subject: this.#lease, error: obstacle });
   }
 
-  /** Returns the answer, or null if the run is not due. @param {number} began @param {Job} [job] */
-  #poll(began, job) {
+  /** Returns the answer, or null if the run is not due. */
+  #poll() {
+    const { job } = this.#goal, { began } = this.#waiter;
     const lease = this.#lease, { namespace, key } = lease;
     const { calls, label, lease: length } = this.#session;
-    if (!lease.writer) lease.identify(randomUUID());
+    if (!lease.epoch) lease.identify(this.#place.writer);
     const campaign = () => calls.old ? this.#ask(SQL.tryAcquire, [namespace, key, length])
       : this.#ask(SQL.campaign, [namespace, key, lease.writer, length, label]);
     return job?.poll({ ask: this.#ask, campaign, waited: Math.floor(now() - began) }) ?? campaign();
@@ -128,36 +213,35 @@ class Campaign {
 
   /** @type {(sql: import('../connection/statements').Sql, values: unknown[]) => Promise<any>} */
   #ask = async (sql, values) => {
-    const session = this.#session, { calls } = session, lease = this.#lease;
+    const session = this.#session, { calls } = session, lease = this.#lease, place = this.#place;
     // A won campaign is never repeated, because after a loss that would take the key anew.
     if (lease.epoch) return this.#won.answer;
     let sent = 0;
-    const guard = () => { this.#limits.guard(); sent ||= now(); this.#sent ||= !calls.old; };
-    const answer = JSON.parse((await session.call(sql, values, { guard })).rows[0][0]);
+    const guard = () => { this.#limits.guard(); sent ||= now(); place.sent ||= !calls.old; };
+    const limits = { ...this.#limits, guard, onBreak: () => { place.brokeAt = now(); } };
+    const answer = JSON.parse((await session.call(sql, values, limits)).rows[0][0]);
     session.outage.proven = true;
     if (answer.owned) {
-      [this.#won, this.#sent] = [{ answer, sent }, true];
+      [this.#won, place.sent] = [{ answer, sent }, true];
       // Fence 0.2 chooses the writer.
       lease.identify(answer.writer ?? lease.writer, BigInt(answer.epoch), answer.last);
     } else if (answer.state && answer.state !== 'busy') {
-      this.#sent = false;  // fence_once has resigned
+      place.sent = false;  // fence_once has resigned
     }
     return answer;
   };
 
-  /** Returns the obstacle for a poll that lost. @param {any} polled @param {boolean} endless */
-  #wait(polled, endless) {
-    const session = this.#session, lease = this.#lease, { position = 1, ...answer } = polled;
-    delete answer.owned;
-    if (position !== this.#position) [this.#position, this.#movedAt] = [position, now()];
+  /** The error for a poll that failed or lost. @param {unknown} outcome */
+  #errorFor(outcome) {
+    if (!(outcome instanceof Busy)) return outcome;
+    const session = this.#session, lease = this.#lease, { answer } = outcome;
     // Another session may lead to another database, so its owner must also be the one in the way.
-    const nested = scopes().some(({ lease: outer }) => `${outer}` === `${lease}` && !outer.loss
-      && (outer.session === session || outer.session.label === answer.label));
+    const nested = this.#enclosing.some((one) => one === session || one.label === answer.label);
     const error = contended(lease, nested ? 'is already held by the caller'
       : answer.failover ? 'may have a lease that a failover or restore has lost, so it is held for'
         + ` another ${answer.remaining_ms} ms; an administrator can lower failover_wait`
         : `is held by ${answer.label ?? 'another owner'}`, answer);
-    if (nested && endless) throw this.#hopeless = error;
+    if (nested && this.#endless) throw error;
     return error;
   }
 
@@ -165,7 +249,7 @@ class Campaign {
   async #claim(epoch, writer) {
     const lease = this.#lease;
     lease.identify(writer, epoch);
-    this.#sent = true;
+    this.#place.sent = true;
     const { rows } = await this.#session.call(SQL.claim, lease.me, this.#limits);
     this.#session.outage.proven = true;
     lease.identify(writer, epoch, rows[0][0]);
@@ -179,10 +263,11 @@ class Campaign {
     if (now() - sent >= renewalInterval(session.lease)) {
       const guard = () => { this.#limits.guard(); sent = now(); };
       try {
-        await session.call(SQL.renew, [...lease.me, session.lease], { guard });
+        await session.call(SQL.renew, [...lease.me, session.lease], { ...this.#limits, guard });
       } catch (error) {
         if (claimed || !(error instanceof Refused)) throw error;
         lease.identify(null);
+        this.#waiter.queue.place = new Place();
         return contended(lease, 'was taken over at once');
       }
     }
@@ -190,28 +275,32 @@ class Campaign {
     return null;
   }
 
+  /** This process's release of the key in a transaction that may still be open, if any. */
+  get #releasedInside() {
+    const earlier = releasedInside.get(`${this.#lease}`);
+    return earlier && now() < earlier.until ? earlier : undefined;
+  }
+
   /**
    * Returns an obstacle while a transaction is open in which this process released the key. Node
    * cannot tell whether the caller is inside it, so only a prompt commit is waited for.
-   * @param {number} began @param {boolean} endless
    */
-  async #awaitCommit(began, endless) {
-    const session = this.#session, name = `${this.#lease}`, earlier = releasedInside.get(name);
+  async #awaitCommit() {
+    const session = this.#session, earlier = this.#releasedInside, { began } = this.#waiter;
     if (!earlier || earlier.lease.session.sqlite !== session.sqlite) return null;
-    if (now() >= earlier.until) return null;
     const open = earlier.xid
       ? await session.call(SQL.status, [earlier.xid]).then(({ rows }) => rows[0][0], () => null)
         === 'in progress'
       : await session.call(...releaseOrResign(earlier.lease), { deadline: 1 })
         .then(() => false, isBusy);
     if (!open) {
-      releasedInside.delete(name);
+      releasedInside.delete(`${this.#lease}`);
       if (earlier.xid) await session.releases.giveUp(earlier.lease);  // in case of a rollback
       return null;
     }
     const error = contended(this.#lease, 'was released in a transaction of this process that is'
       + ' still open; commit it before taking the key again');
-    const inside = endless && began >= earlier.at && now() >= began + COMMIT_WAIT;
+    const inside = this.#endless && began >= earlier.at && now() >= began + COMMIT_WAIT;
     if (inside) throw this.#hopeless = error;
     return error;
   }
@@ -239,7 +328,13 @@ const take = async (lease, goal, adopt) => {
   const abort = () => stop.abort(signals.find((signal) => signal.aborted)?.reason);
   for (const signal of signals) signal.throwIfAborted();
   for (const signal of signals) signal.addEventListener('abort', abort);
-  const ended = new Campaign(lease, stop.signal).run(goal).finally(() => {
+  const campaign = new Campaign(lease, goal, stop.signal), { wait = Infinity } = goal;
+  const limit = wait > 0 && wait < Infinity ? new AbortController() : undefined;
+  // This ends the call, but not its statement. Closing that connection would leave its backend
+  // behind, so an absent synchronous standby would fill the server.
+  if (limit) campaign.overrun(limit.signal).then((error) => error && stop.abort(error));
+  const ended = campaign.run().finally(() => {
+    limit?.abort();
     for (const signal of signals) signal.removeEventListener('abort', abort);
   }).then(async (won) => {
     if (!won) return null;

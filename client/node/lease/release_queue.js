@@ -24,6 +24,7 @@ function noteReleaseInside(lease, xid, until = Infinity) {
   }
   releasedInside.delete(`${lease}`);
   releasedInside.set(`${lease}`, { lease, xid, at: now(), until });
+  lease.session.waiters.free(lease);
 }
 
 /**
@@ -60,14 +61,15 @@ class ReleaseQueue {
 
   /** Gives a lease up, now or else in the background. Never throws. @param {Lease} lease */
   async giveUp(lease) {
-    const { calls, closing, pool, renewal } = this.#session;
+    const { closing, pool, renewal } = this.#session;
     // With many keys, `close` and `leave` must not wait for a dead server once for each.
     const ending = lease.group?.leaving ?? closing, failed = this.#unreachable;
     const guard = () => { if (failed.has(ending)) throw new ConnectionLost('no connection'); };
-    const limits = { deadline: RELEASE_DEADLINE, guard };
+    // A member's key must be released before its shards.
+    const limits = { deadline: RELEASE_DEADLINE, guard, series: lease, kept: Boolean(lease.group) };
     try {
       renewal.catchUp();
-      await pool.inTurn(() => send(lease, calls, limits), limits);
+      await pool.inTurn((connection) => send(lease, connection, limits), limits);
     } catch (error) {
       // The process may exit before the background gives up.
       if (lease.announced || !failed.has(ending)) this.#warn(lease, error);
@@ -96,6 +98,17 @@ class ReleaseQueue {
   /** @param {Lease} lease */
   giveUpLater(lease) {
     if (this.#pending.push(lease) === 1) this.#retry();
+  }
+
+  /**
+   * A poll whose connection was closed may reach the database after its resignation, and win.
+   * @param {Lease} lease has the poll's writer, and no epoch @param {number} end
+   */
+  async resignUntil(lease, end) {
+    for (let ms = RELEASE_PAUSE; now() < end; ms *= 2) {
+      await sleep(Math.max(Math.min(ms, end - now()), RELEASE_PAUSE), undefined, { ref: false });
+      if (!this.#pending.includes(lease)) this.giveUpLater(lease);
+    }
   }
 
   /** Goes on while the session is open, and then for a lease, but keeps no process alive. */

@@ -8,8 +8,11 @@ const { Pool } = require('../connection/pool');
 const { FenceError } = require('../errors');
 const { SessionLogger } = require('../logger');
 const { callDeadline, refusalLimit } = require('../timing');
+const { ConnectionWaits } = require('./connection_waits');
 const { ReleaseQueue } = require('./release_queue');
 const { Renewal } = require('./renewal');
+const { Waiters } = require('./waiters');
+/** @import { ConnectionOptions, SessionOptions } from '../index' */
 
 const GRACE = 5000;  // how long `close` lets transactions go on
 
@@ -28,11 +31,11 @@ class SessionState {
   #closed;
 
   /**
-   * @param {() => unknown} connect @param {import('../index').SessionOptions} options
+   * @param {() => unknown} connect @param {SessionOptions & ConnectionOptions} options
    * @param {boolean} [alone] it serves one owner, whose transactions need no further connection
    */
-  constructor(connect, { lease = 30_000, label = `${hostname()}:${process.pid}`, logger, maxStall },
-    alone = false) {
+  constructor(connect, { lease = 30_000, label = `${hostname()}:${process.pid}`, logger, maxStall,
+    maxConnections }, alone = false) {
     if (maxStall !== undefined && maxStall < lease) {
       throw new RangeError(`maxStall must be at least the lease of ${lease} ms, not ${maxStall} ms,`
         + ' because a short outage would otherwise count as a stall');
@@ -45,8 +48,12 @@ class SessionState {
     this.logger = new SessionLogger(label, logger);
     this.dialer = new Dialer(refusalLimit(lease));
     this.outage = new Outage(this.logger, this.dialer);
-    this.pool = new Pool(connect, this.deadline, this.logger, this.dialer);
+    this.pool = new Pool(connect, this.deadline, this.logger, this.dialer, maxConnections);
     this.calls = this.pool.calls;
+    const { limited, most } = this.pool.further;
+    this.waiters = new Waiters(limited ? Math.max(Math.floor(most / 2), 1) : 1);
+    this.connectionWaits = new ConnectionWaits(
+      () => `maxConnections is ${maxConnections}, which leaves ${most} for transactions`);
     this.renewal = new Renewal(this);
     this.releases = new ReleaseQueue(this);
     setMaxListeners(0, this.closing);
@@ -57,7 +64,7 @@ class SessionState {
   /** Makes a short call that may be repeated. @type {Pool['calls']['call']} */
   call(sql, values, limits) {
     this.renewal.catchUp();
-    return this.pool.inTurn(() => this.calls.call(sql, values, limits), limits);
+    return this.pool.inTurn((connection) => connection.call(sql, values, limits), limits);
   }
 
   close() { return this.#closed ??= this.#close(); }

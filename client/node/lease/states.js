@@ -9,6 +9,7 @@ const { StallWatch } = require('./stall_watch');
 /** @import { Queue } from '../connection/queue' */
 /** @import { Sql } from '../connection/statements' */
 /** @import { FenceError } from '../errors' */
+/** @import { ConnectionWaits } from './connection_waits' */
 /** @import { SessionState } from './session_state' */
 
 /**
@@ -18,7 +19,7 @@ const { StallWatch } = require('./stall_watch');
  */
 /**
  * What the keys of one member of a fleet share.
- * @typedef {{leaving: AbortSignal, turns: Queue, holders: Set<Lease>, watch: Function}} Group
+ * @typedef {{leaving: AbortSignal, turns: Queue, waits: ConnectionWaits}} Group
  */
 
 const EARLY = '; the lease had not expired, so the owner was deposed or superseded';
@@ -36,7 +37,7 @@ class Lease {
   #loss = /** @type {FenceError | null} */ (null);
   /** Made on demand, because it is larger than all the rest. @type {AbortController | undefined} */
   #lost;
-  limits = { guard: () => { if (this.loss) throw this.loss; } };
+  limits = { series: this, guard: () => { if (this.loss) throw this.loss; } };
   /** Calls the listeners of its signals, which may write. @type {(abort: () => void) => void} */
   asOwner = (abort) => abort();
 
@@ -151,7 +152,11 @@ class Lease {
   }
 
   noteReleaseSent() { this.#releaseSent = true; }
-  noteReleaseAnswered() { this.#releaseAnswered = true; }
+
+  noteReleaseAnswered() {
+    this.#releaseAnswered = true;
+    this.session.waiters.free(this);
+  }
 
   /** The database has accepted the release. */
   announceRelease() {
@@ -171,8 +176,9 @@ class Lease {
     // Once there is a successor, the refusal no longer mentions a depose.
     const early = error.code === 'ZF001' && now() < this.#lostAt && this.granted;
     const message = `lost ${this}: ${error.message}${early ? EARLY : ''}`;
-    const { logger, outage, renewal } = this.session;
+    const { logger, outage, renewal, waiters } = this.session;
     if (state === 'lost') logger.warn('lost', message, { subject: this, error });
+    if (state === 'lost') waiters.free(this);
     outage.forget(this);
     renewal.remove(this);
     if (this.#lost) this.asOwner(() => this.#lost?.abort(error));

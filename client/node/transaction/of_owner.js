@@ -1,13 +1,11 @@
 'use strict';
 // A transaction that the client begins and commits as an owner. It notices a silent rollback, and
 // reports an unknown outcome.
-const { setImmediate: nextTurn } = require('node:timers/promises');
-const { unlessAborted } = require('../clock');
 const { SQL, asQuery } = require('../connection/statements');
 const { isDiskFull, isOutage } = require('../connection/transient_errors');
 const { ConnectionLost, FenceError, Refused, inDoubt } = require('../errors');
-const { transacting } = require('../lease/scope');
 const { commitDeadline } = require('../timing');
+const { borrow } = require('./borrow');
 const { Loan } = require('./loan');
 const { Transactions } = require('./of_application');
 /** @import { Connection } from '../connection/connection' */
@@ -28,30 +26,9 @@ class Transaction {
 
   /** Waits for a connection of the session. @param {Transactions} transactions */
   static async borrow(transactions) {
-    const { lease } = transactions, { group, signal, session } = lease;
-    const { alone, calls, pool, renewal } = session;
-    // A fleet's nested transaction takes no turn, because it could wait for its caller's.
-    const shared = transacting().some((outer) => outer.group === group) ? undefined : group?.turns;
-    const turns = alone ? calls.queue : calls.sqlite ? pool.sqliteWriters : shared;
-    renewal.catchUp();
-    const turn = turns?.enter();
-    const wait = turn && unlessAborted(turn, signal).catch((error) => {
-      turn.then(() => turns?.leave());
-      throw error;
-    });
-    if (wait) group?.watch(wait);
-    await (wait && group ? lease.stallWatch.during(wait) : wait);
-    if (alone) return new Transaction(transactions, calls, () => turns?.leave());
-    // Busy shards would never leave the event loop to a poll, nor the file's lock to a release.
-    if (calls.sqlite && group) await nextTurn().then(() => calls.queue.run(() => {}));
-    if (calls.sqlite) await renewal.catchUp();
-    const connection = pool.take();
-    if (turns) group?.holders.add(lease);
-    return new Transaction(transactions, connection, () => {
-      group?.holders.delete(lease);
-      pool.giveBack(connection);
-      turns?.leave();
-    });
+    const { lease } = transactions, [connection, giveBack] = await borrow(lease);
+    await lease.session.pool.verify(connection);
+    return new Transaction(transactions, connection, giveBack);
   }
 
   /**

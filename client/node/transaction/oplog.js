@@ -73,24 +73,23 @@ class KeyLog {
 
   /** @param {Via} via @param {Uint8Array} bytes */
   async #append(via, bytes) {
-    const lease = this.#lease, { calls, renewal } = lease.session;
+    const lease = this.#lease, { pool, renewal } = lease.session;
     this.last ??= BigInt((await via.call(SQL.last, [lease.namespace, lease.key])).rows[0][0] ?? 0);
     const idx = this.last + 1n, values = [...lease.me, idx, bytes];
     if (via !== lease) return via.call(SQL.append, values).then(() => this.last = idx);
     lease.limits.guard();
     renewal.catchUp();
-    const turn = calls.queue.enter();
     let sent = false;
     try {
-      if (turn) await turn.then(lease.limits.guard);
-      if (!calls.ready) await calls.prepare();
-      sent = true;
-      await calls.call(SQL.append, values, lease.limits);
+      await pool.use(async (connection) => {
+        lease.limits.guard();
+        if (!connection.ready) await connection.prepare();
+        sent = true;
+        await connection.call(SQL.append, values, lease.limits);
+      }, lease.limits);
       return this.last = this.#stored = idx;
     } catch (error) {
       if (!sent || !(error instanceof ConnectionLost)) throw lease.note(error);
-    } finally {
-      calls.queue.leave();
     }
     // The database stores a repeat only once.
     await lease.call(SQL.append, values).catch((next) => { throw this.#doubt(inDoubt(next)); });

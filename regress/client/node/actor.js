@@ -3,7 +3,7 @@
 const { existsSync } = require('node:fs');
 const { createInterface } = require('node:readline');
 const { setTimeout: sleep } = require('node:timers/promises');
-const { Session, lead, load, shardOf } = require('fencedb');
+const { Owner, Session, lead, load, shardOf } = require('fencedb');
 
 // A session connects at its first call, so `late` changes nothing.
 const [url, lease, label] = process.argv.slice(2);
@@ -27,7 +27,8 @@ const logger = process.env.EVENTS && { info: printer('info'), warn: printer('war
 const stall = process.env.MAX_STALL_MS;
 const maxStall = stall ? Number(stall.replace('inf', 'Infinity')) : undefined;
 const options = { lease: Number(lease), label, maxStall, ...logger && { logger } };
-const session = new Session(connect, options);
+const maxConnections = Number(process.env.MAX_CONNECTIONS);
+const session = new Session(connect, { ...options, ...maxConnections && { maxConnections } });
 const owners = new Map(), cancels = new Map(), paused = new Map(), hangs = new Map();
 const KINDS = { Refused: 'refused', Contended: 'contended', Conflict: 'conflict',
   SetupError: 'setup', ConnectionLost: 'connection_lost', UnknownOutcome: 'unknown_outcome',
@@ -202,6 +203,8 @@ const verbs = {
     return keep(await session.acquire('scene', key,
       { wait: limit(wait), maxHold: limit(maxHold), signal }).finally(() => cancels.delete(id)));
   },
+  alone: async (id, key, wait) =>
+    keep(await Owner.acquire(connect, 'scene', key, { ...options, wait: limit(wait) })),
   claim: async (id, key, epoch) => keep(await session.claim('scene', key, BigInt(epoch))),
   async hold(id, prefix, count) {
     for (let i = 0; i < count; i++) keep(await session.acquire('scene', prefix + i));
@@ -228,6 +231,7 @@ const verbs = {
     return answer.join();
   }),
   write: (id, key, note, then) => write(id, owners.get(key), note, then),
+  within: (id, key, other, note) => owners.get(key).transaction(() => verbs.write(id, other, note)),
   once: async (id, key, tick, wait, pause) =>
     await session.once('scene', key, BigInt(tick), { wait: limit(wait) },
       (owner) => write(id, owner, tick, pause, true).then(() => 'ran')) ?? 'skipped',

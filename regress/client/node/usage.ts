@@ -36,7 +36,8 @@ export async function use(): Promise<bigint> {
 }
 
 export async function useSession(pool: Pool): Promise<number | undefined> {
-  await using session = new Session(() => pool.connect(), { lease: 5000, label: 'web' });
+  await using session = new Session(() => pool.connect(),
+    { lease: 5000, label: 'web', maxConnections: 9 });
   const owner = await session.claim('jobs', 7, 3n);
   await owner.wrap(pool).query('SELECT 1');
   await session.acquire('jobs', 7, { wait: 0 }, async (owner) => {

@@ -1,0 +1,130 @@
+'use strict';
+// A session's connections beside the one for calls and the one for renewals. Transactions use them.
+// Under maxConnections, calls do too, and both wait for them in order of arrival.
+const { now } = require('../clock');
+const { GROWTH_PAUSE, IDLE_LIMIT } = require('../timing');
+const { Dialer } = require('./dial');
+/** @import { Connection } from './connection' */
+
+/** @typedef {(connection: Connection) => void} Admit */
+
+const KEPT = 2;  // so many stay open however long they are idle
+
+class Further {
+  #newConnection;
+  /** @type {Set<Connection>} */
+  #all = new Set();
+  /** Those in use or being opened that count towards the limit. @type {Set<Connection>} */
+  #counted = new Set();
+  /** The last is used first, so that the surplus of a burst stays idle. @type {Connection[]} */
+  #idle = [];
+  /** @type {Map<Admit, 'call' | 'transaction'>} */
+  #waiting = new Map();
+  /** How many are being opened in the background, and from when that is allowed. */
+  #growing = 0; #growsAt = 0;
+  /** @type {NodeJS.Timeout | undefined} */
+  #timer;
+
+  /** @param {() => Connection} newConnection @param {number} most */
+  constructor(newConnection, most) {
+    this.#newConnection = newConnection;
+    this.most = most;
+  }
+
+  get limited() { return this.most < Infinity; }
+  get full() { return this.#counted.size >= this.most; }
+
+  /** Returns a connection, which may be closed, whatever the limit. */
+  take() {
+    const connection = this.#popIdle() ?? this.#newConnection();
+    this.#all.add(connection);
+    return connection;
+  }
+
+  #popIdle() {
+    for (let connection; (connection = this.#idle.pop()); this.#discard(connection)) {
+      if (connection.db) return connection;
+    }
+  }
+
+  /**
+   * Calls `admit`, perhaps at once, when the limit allows. A call gets only an open connection.
+   * @param {Admit} admit @param {'call' | 'transaction'} use
+   */
+  ask(admit, use = 'transaction') {
+    this.#waiting.set(admit, use);
+    this.#serve();
+  }
+
+  /** @param {Admit} admit */
+  withdraw(admit) { this.#waiting.delete(admit); }
+
+  #serve() {
+    const mayGrow = now() >= this.#growsAt;
+    let calls = 0;
+    for (const [admit, use] of this.#waiting) {
+      if (this.full) return;
+      const connection = use === 'call' ? this.#popIdle() : this.take();
+      if (connection) {
+        this.#counted.add(connection);
+        this.#waiting.delete(admit);
+        admit(connection);
+      } else if (mayGrow && ++calls > this.#growing) {
+        this.#grow();
+      }
+    }
+  }
+
+  async #grow() {
+    const connection = this.take(), { dialer } = connection;
+    this.#counted.add(connection);
+    this.#growing += 1;
+    connection.dialer = new Dialer();  // its failure is no outage, and no refused login
+    await connection.prepare().catch(() => {
+      connection.close();
+      this.#growsAt = Math.max(this.#growsAt, now() + GROWTH_PAUSE);
+    });
+    connection.dialer = dialer;
+    this.#growing -= 1;
+    this.giveBack(connection);
+  }
+
+  /** @param {Connection} connection */
+  giveBack(connection) {
+    this.#counted.delete(connection);
+    // Only a limit says how many clients of the application's pool the session may keep.
+    const keeps = connection.db && !connection.inTransaction
+      && (this.limited || !connection.db.release);
+    if (keeps) this.#idle.push(connection);
+    else this.#discard(connection);
+    this.#serve();
+    if (!this.#timer) this.#shrink();
+  }
+
+  #shrink = () => {
+    this.#timer = undefined;
+    while (!this.#timer && this.#idle.length > Math.min(KEPT, this.most)) {
+      const left = this.#idle[0].answeredAt + IDLE_LIMIT - now();
+      if (left > 0) this.#timer = setTimeout(this.#shrink, left).unref();
+      else this.#discard(this.#idle.splice(0, 1)[0]);
+    }
+  };
+
+  /** @param {Connection} connection */
+  #discard(connection) {
+    this.#all.delete(connection);
+    connection.giveBack();
+    connection.end();
+  }
+
+  closeIdle() { for (const connection of this.#idle) connection.close(); }
+
+  close() {
+    this.#growsAt = Infinity;
+    clearTimeout(this.#timer);
+    for (const connection of this.#idle.splice(0)) this.#discard(connection);
+    for (const connection of this.#all) connection.end();
+  }
+}
+
+module.exports = { Further };
