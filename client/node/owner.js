@@ -72,6 +72,7 @@ class Owner {
       return await take(lease, given, () => new Owner(lease));
     } catch (error) {
       const ended = new AbortController(), limited = given.wait && given.wait < Infinity;
+      session.pool.closeRenewals();
       const closed = session.close().then(() => ended.abort());
       if (!given.signal?.aborted) await (limited ? pause(CLOSE_WAIT, ended.signal) : closed);
       throw error;

@@ -26,6 +26,7 @@ input. The first five orders are spent on the next request with TEXT in it:
     unspent           how many of those orders still wait for their request
     delay MS          from now on, every round trip takes that much longer
     count TEXT        how many requests have had TEXT in them, since the first such order
+    swallowed [TEXT]  how many requests, with TEXT in them, silent connections have not passed
     syncs             how many Sync messages have passed
     trips             how many round trips have begun: requests that follow an answer
 """
@@ -38,6 +39,7 @@ import time
 from pathlib import Path
 
 SYNC = b"S\0\0\0\4"
+TERMINATE = b"X\0\0\0\4"
 READY = b"Z\0\0\0\5"
 
 
@@ -96,7 +98,7 @@ class Proxy:
         self.target = target
         self.orders, self.held, self.syncs, self.trips = [], [], 0, 0
         self.links, self.refusal, self.bars, self.barred, self.refused = set(), None, {}, 0, 0
-        self.delay, self.counted = 0, {}
+        self.delay, self.counted, self.swallowed = 0, {}, []
         self.lock = threading.Lock()
 
     def accept(self, listener):
@@ -137,6 +139,7 @@ class Proxy:
             in_background(link.pass_answers)
             while not link.mute and (request := link.client.recv(1 << 20)):
                 if link.silent:
+                    self.swallowed += [request] * (request != TERMINATE)
                     continue
                 if self.delay and not link.asking:
                     time.sleep(self.delay)
@@ -177,6 +180,8 @@ class Proxy:
                 self.delay = float(text) / 1000
             elif order == "count":
                 return self.counted.setdefault(text.encode(), 0)
+            elif order == "swallowed":
+                return sum(text.encode() in request for request in self.swallowed)
             elif order == "bar":
                 self.bars[text.encode()] = "cut-before"
             elif order == "fail":

@@ -157,6 +157,9 @@ class Pool {
     if (this.calls.queue.idle) this.calls.close();
   }
 
+  /** For a session that will own nothing, while its last poll is still under way. */
+  closeRenewals() { this.#renewals.end(); }
+
   async close() {
     await Promise.all(this.cancels);  // the process may exit next
     for (const connection of [this.calls, this.#renewals]) connection.end();

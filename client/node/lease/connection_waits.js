@@ -1,9 +1,11 @@
 'use strict';
 // Logs it when transactions wait long for one of a limited number of connections.
+const { unlessAborted } = require('../clock');
 const { SQL } = require('../connection/statements');
 /** @import { Lease } from './states' */
 
 const LONG_WAIT = 5000;
+const LOOKUP = 5000;  // asking what is in the way may itself find no connection
 const MOST_NAMED = 2;  // of the transactions that are in the way, oldest first
 
 class ConnectionWaits {
@@ -50,8 +52,8 @@ class ConnectionWaits {
 /** Names the key, and what its transaction waits for if the server tells. @param {Lease} lease */
 async function useBy(lease) {
   const { session, namespace, key } = lease;
-  const row = !session.sqlite && await session.call(SQL.waitsFor, [namespace, key])
-    .then(({ rows }) => rows[0], () => null);
+  const row = !session.sqlite && await unlessAborted(session.call(SQL.waitsFor, [namespace, key]),
+    AbortSignal.timeout(LOOKUP)).then(({ rows }) => rows[0], () => null);
   return `one is used for ${lease}${row ? `, where ${row[0]}` : ''}`;
 }
 

@@ -74,7 +74,7 @@ def test_no_claim_after_what_happened_on_the_applications_connection(place, data
 
 
 @pytest.mark.parametrize("engine", ["postgresql"])
-@pytest.mark.parametrize("name", ["trouble", "hangs"])
+@pytest.mark.parametrize("name", ["trouble", "hangs", "connections"])
 def test_trouble_after_a_good_start(place, database, name):
     passes(database, {**place.server.variables(),
                       "PGDATABASE": conninfo_to_dict(place[1])["dbname"]}, [name])

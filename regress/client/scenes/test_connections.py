@@ -1,0 +1,272 @@
+"""The connections of a session in Python or Node: waits that end, idle ones, and their limit."""
+import re
+import time
+
+import pytest
+from client.scenes import cast
+from client.scenes.fleet_stage import NEVER, held_by
+from client.scenes.scene_stage import holds_for, plays
+from program import wait_until
+from timing_vectors import FIXED
+
+OTHERS = {"cpp", *cast.GO}
+WITH_A_POOL = plays("postgresql", "sql", without=OTHERS)
+SECONDS = {name: ms / 1000 for name, ms in FIXED.items()}
+QUIET = 600000  # a lease with no renewal during a scene, and with deadlines of 30 s
+LOGIN = "in-every-login"
+
+
+@pytest.fixture(name="behind_proxy")
+def actor_behind_a_proxy(stage, monkeypatch):
+    def start(keys=1, max_connections=None, lease=QUIET, **options):
+        """Returns an actor that holds the keys from k0 on, and its proxy."""
+        if max_connections:
+            monkeypatch.setenv("MAX_CONNECTIONS", str(max_connections))
+        port, proxy = stage.proxy()
+        logins(proxy)
+        a = stage.actor(lease=lease, port=port, application_name=LOGIN, late=not keys, **options)
+        assert not keys or a.ask(f"hold k {keys}") == "ok"
+        return a, proxy
+    return start
+
+
+def logins(proxy):
+    return proxy(f"count {LOGIN}")
+
+
+def held(proxy, text, actor, order):
+    """Returns the order once the proxy holds its request with that text."""
+    proxy(f"hold {text}")
+    sent = actor.send(order)
+    wait_until(lambda: proxy("unspent") == 0)
+    return sent
+
+
+def burst(actor, count):
+    """Runs so many transactions at once. Returns a time before the first one's commit."""
+    writes = [actor.send(f"write k{n} x pause").paused() for n in range(count)]
+    before = time.monotonic()
+    assert [write.go() for write in writes] == ["ok"] * count
+    return before
+
+
+def was_won_and_given_up(stage, key):
+    won = stage.one("SELECT count(*) FROM oplog_status WHERE key = ? AND epoch > 0", key)
+    return won and not stage.line(key)
+
+
+def deadlines_since(began):
+    """How many releases a busy machine may have made late. Each costs a login and a repeat."""
+    return (time.monotonic() - began) // SECONDS["release_deadline"]
+
+
+@WITH_A_POOL
+def test_a_wait_ends_although_its_poll_hangs(stage, behind_proxy):
+    a, proxy = behind_proxy()
+    assert held(proxy, "late-win", a, "acquire late-win 2000").answer() == "connection_lost"
+    others = [a.send(order) for order in ("acquire late-win 100", "acquire j 100", "once i 1 100")]
+    assert [order.answer() for order in others] == ["connection_lost"] * 3
+    assert logins(proxy) <= 2, "each new connection would leave a backend behind"
+    assert held(proxy, "own-win", a, "alone own-win 2000").answer() == "connection_lost"
+    proxy("free")
+
+    wait_until(lambda: all(was_won_and_given_up(stage, key) for key in ("late-win", "own-win")))
+    assert a.ask("acquire j -").isdigit() and not stage.notes()
+
+
+@WITH_A_POOL
+def test_a_poll_that_wins_after_its_connection_was_closed(stage, behind_proxy):
+    a, proxy = behind_proxy(lease=20000)
+    proxy("count fence_resign")
+    assert held(proxy, "late-win", a, "acquire late-win 2000").answer() == "connection_lost"
+    wait_until(lambda: proxy("count fence_resign") >= 2)
+    began = time.monotonic()
+    proxy("free")
+
+    wait_until(lambda: was_won_and_given_up(stage, "late-win"))
+    assert time.monotonic() - began < 20, "the lease has expired instead"
+
+
+@WITH_A_POOL
+def test_a_wait_ends_although_its_login_hangs(behind_proxy):
+    a, proxy = behind_proxy()
+    before = logins(proxy)
+    proxy("cut-before first-poll")
+    assert held(proxy, LOGIN, a, "acquire first-poll 2000").answer() == "connection_lost"
+    assert a.ask("acquire j 100") == "connection_lost"
+    began = time.monotonic()
+    proxy("free")
+
+    assert a.ask("acquire i 0") == "1"
+    assert logins(proxy) <= before + 1 + deadlines_since(began)
+
+
+@WITH_A_POOL
+def test_a_first_connection_and_a_wait_of_zero_keep_their_deadlines(behind_proxy):
+    a, proxy = behind_proxy(keys=0)
+    first = held(proxy, LOGIN, a, "acquire k 1")
+    holds_for(SECONDS["wait_overrun"] + 0.5, lambda: not first.reply())
+    began = time.monotonic()
+    proxy("free")
+    assert first.answer() == "1" or time.monotonic() - began >= SECONDS["wait_overrun"]
+
+    single = held(proxy, "one-attempt", a, "acquire one-attempt 0")
+    holds_for(SECONDS["wait_overrun"] + 0.5, lambda: not single.reply())
+    proxy("free")
+    assert single.answer() == "1"
+
+
+@WITH_A_POOL
+def test_a_burst_of_transactions_keeps_its_connections_for_a_while(stage, behind_proxy):
+    a, _ = behind_proxy(keys=5)
+    began = burst(a, 5)
+
+    wait_until(lambda: len(stage.backends()) < 2 + 5)
+    assert time.monotonic() - began >= SECONDS["idle_limit"]
+    wait_until(lambda: len(stage.backends()) <= 4)
+    holds_for(0.5, lambda: len(stage.backends()) == 4)
+
+
+@WITH_A_POOL
+def test_idle_connections_that_the_server_has_closed_fail_no_transaction(stage, behind_proxy):
+    a, _ = behind_proxy(keys=4)
+    burst(a, 4)
+    closed = stage.backends()
+    stage.database.rows(f"SELECT pg_terminate_backend(unnest(ARRAY{list(closed)}))")
+    wait_until(lambda: not closed & stage.backends())
+
+    assert [a.ask("write k0 y"), a.ask("acquire j 0")] == ["ok", "1"]
+
+
+@WITH_A_POOL
+def test_silent_idle_connections_cost_one_ping(behind_proxy):
+    def risks_only_a_ping(*orders):
+        before = proxy("swallowed")
+        proxy("silence")
+        assert {a.ask(order) for order in orders} == {"1", "ok"}
+        assert proxy("swallowed") <= before + 1
+        assert proxy("swallowed scene") == proxy("swallowed BEGIN") == 0
+
+    a, proxy = behind_proxy(keys=3)
+    burst(a, 3)
+    holds_for(SECONDS["ping_after"], lambda: not a.losses())
+    risks_only_a_ping("acquire j 0", "write j x")
+
+    burst(a, 3)
+    proxy("cut-before it-breaks")
+    began = time.monotonic()
+    assert a.ask("write k0 it-breaks") == "connection_lost"
+    # On a busy machine, a late answer to a ping may have closed the idle ones already.
+    if time.monotonic() - began < SECONDS["ping_deadline"]:
+        risks_only_a_ping("write k1 x", "acquire i 0")
+
+
+@WITH_A_POOL
+def test_calls_and_transactions_share_max_connections(behind_proxy):
+    a, proxy = behind_proxy(keys=3, max_connections=4)
+    polls = [held(proxy, f"slow-{n}", a, f"acquire slow-{n} 0") for n in range(3)]
+    polls.append(a.send("acquire i 0"))
+    holds_for(0.3, lambda: not any(poll.reply() for poll in polls) and logins(proxy) == 4)
+    proxy("free")
+    assert [poll.answer() for poll in polls] == ["1"] * 4
+
+    first, _ = (a.send(f"write k{n} x pause").paused() for n in range(2))
+    second = a.send("write k2 x pause")
+    wait_until(lambda: "waiting for a connection" in a.said())
+    poll, third = held(proxy, "on-the-kept", a, "acquire on-the-kept 0"), a.send("acquire j 0")
+    holds_for(0.3, lambda: not third.reply())
+    assert first.go() == "ok"
+    second.paused()
+    holds_for(0.3, lambda: not third.reply())
+    assert [second.go(), third.answer(), poll.reply()] == ["ok", "1", None]
+
+
+@WITH_A_POOL
+def test_without_max_connections_no_more_are_opened_than_by_0_5_0(client, stage, behind_proxy):
+    def opened_by(version):
+        a, proxy = behind_proxy(keys=3, client=version)
+        calls = [held(proxy, "slow-poll", a, "acquire slow-poll 0"),
+                 *(a.send(f"acquire j{n} -") for n in range(8))]
+        burst(a, 3)
+        holds_for(0.3, lambda: not any(call.reply() for call in calls))
+        proxy("free")
+        assert all(call.answer().isdigit() for call in calls)
+        stage.database.rows("SELECT fence_depose('scene', key) FROM fence_leases")
+        return logins(proxy)
+
+    assert opened_by(f"{client}@0.5.0") == opened_by(client) == 2 + 3
+
+
+@plays("postgresql", "sql", without=OTHERS | cast.WITHOUT_CANCEL)
+def test_nothing_overtakes_a_cancelled_call(stage, behind_proxy):
+    a, proxy = behind_proxy(max_connections=5)
+    proxy("count late-win")
+    acquire = held(proxy, "late-win", a, "acquire late-win -")
+    a.ask(f"cancel {acquire.id}")
+    assert a.ask("acquire j 0") == "1"
+    holds_for(0.5, lambda: proxy("count late-win") == 1)
+    proxy("free")
+
+    assert acquire.answer() == "cancelled"
+    wait_until(lambda: was_won_and_given_up(stage, "late-win"))
+
+
+@WITH_A_POOL
+def test_overlapping_releases_are_sent_once(stage, behind_proxy):
+    a, proxy = behind_proxy(keys=6, max_connections=4)
+    proxy("count fence_release")
+    proxy("delay 150")
+    began = time.monotonic()
+    releases = [a.send(f"release k{n}") for n in range(6)]
+    assert [release.answer() for release in releases] == ["ok"] * 6
+
+    wait_until(lambda: stage.leases() == 0)
+    most = 6 + 6 * deadlines_since(began)
+    holds_for(0.5, lambda: 6 <= proxy("count fence_release") <= most)
+
+
+@WITH_A_POOL
+def test_a_further_connection_that_is_slow_or_refused_delays_no_call(behind_proxy):
+    def overlap():
+        """Calls that find the kept connection busy."""
+        calls = [a.send(f"append k{n} x") for n in range(3)]
+        assert all(call.answer().isdigit() for call in calls)
+        return True
+
+    a, proxy = behind_proxy(keys=3, max_connections=3)
+    proxy("delay 100")
+    began = time.monotonic()
+    proxy("refuse 28P01 password authentication failed")
+    wait_until(lambda: overlap() and proxy("refused"))
+    proxy(f"hold {LOGIN}")
+    proxy("admit")
+
+    wait_until(lambda: overlap() and proxy("unspent") == 0)
+    assert time.monotonic() - began >= SECONDS["growth_pause"]
+    assert overlap() and logins(proxy) == 3
+    assert "cannot use the database" not in a.said()
+
+
+@WITH_A_POOL
+def test_a_transaction_waits_for_a_connection_while_its_key_is_owned(stage, behind_proxy):
+    a, _ = behind_proxy(keys=3, max_connections=3, lease=9000, max_stall=9000)
+    a.send("rest k0 600000")
+    first = a.send("write k0 first pause").paused()
+    deposed, patient = a.send("write k1 deposed"), a.send("write k2 patient")
+    holds_for(9 + 3.5, lambda: not deposed.reply() and not patient.reply())  # and one renewal
+    stage.one("SELECT fence_depose('scene', 'k1')")
+
+    assert [deposed.answer(), first.go(), patient.answer()] == ["refused", "ok", "ok"]
+    line, = re.findall("waiting for a connection.*", a.said())
+    assert re.search("max_?connections", line, re.I) and "stalled" not in a.said()
+
+
+@WITH_A_POOL
+def test_nested_transactions_and_a_fleet_exceed_max_connections(stage, behind_proxy):
+    a, _ = behind_proxy(keys=2, max_connections=3)
+    assert [a.ask("within k0 k1 inner"), a.ask(f"join 2 {NEVER} 0 idle")] == ["ok", "ok"]
+    wait_until(lambda: held_by(a) == [0, 1] and a.said().count("gained") == 2)
+    writes = [a.send(f"write {key} x pause").paused() for key in ("k0", 0, 1)]
+
+    assert [write.go() for write in writes] == ["ok"] * 3
+    wait_until(lambda: len(stage.backends()) <= 4)
