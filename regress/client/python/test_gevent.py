@@ -117,6 +117,19 @@ with fencedb.Session(connect) as session:
     assert (leases(database), len(stored(database)[1])) == ([], 1)
 
 
+def test_greenlets_share_queues_and_connections(run, database):
+    program = run("""
+def job(key):
+    with session.acquire("bank", key, wait=600) as owner, owner.transaction():
+        owner.append("x")
+        return owner.epoch
+with fencedb.Session(connect, 600, max_connections=4) as session:
+    jobs = [gevent.spawn(job, number % 3) for number in range(9)]
+    say(*(one.get() for one in jobs))""")
+    assert program.process.wait(LONGEST) == 0 and program.said().endswith("1 1 1 2 2 2 3 3 3\n")
+    assert len(stored(database)[1]) == 9
+
+
 def test_fence_does_not_import_gevent(place, start):
     program = start(sys.executable, "-c", """
 import sys, fencedb, psycopg

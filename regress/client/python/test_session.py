@@ -190,6 +190,8 @@ def test_the_forms_of_a_duration(place, database, caplog, lease, seconds):
     (lambda session: fencedb.Session(psycopg.connect, "30"), ValueError, "such as '30s'"),
     (lambda session: fencedb.Session(psycopg.connect, None), ValueError, "0.1 to"),
     (lambda session: fencedb.Session(psycopg.connect, label="é" * 128), ValueError, "255 bytes"),
+    (lambda session: fencedb.Session(psycopg.connect, max_connections=2), ValueError, "least 3"),
+    (lambda session: fencedb.Session(psycopg.connect, max_connections="9"), TypeError, "an int"),
     (lambda session: session.acquire("n", "a\0b"), ValueError, "key .* without NUL"),
     (lambda session: session.acquire("n", "\udc80"), ValueError, "valid Unicode"),
     (lambda session: session.acquire(None, "k"), TypeError, "namespace"),

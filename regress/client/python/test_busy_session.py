@@ -1,0 +1,154 @@
+"""A session's waiters and connections under cancellations, signals, threads and forks.
+
+The scenes of test_waiters.py and test_connections.py have what the clients share."""
+import asyncio
+import contextlib
+import itertools
+from concurrent.futures import ThreadPoolExecutor
+
+import psycopg
+import pytest
+from client.python.either import EXTENSIONS, do, fencedb, in_loop, inside, leases, only, stored
+from program import LONGEST, wait_until
+
+# The main thread and `other` wait for a key that the session holds, in the given order. The handler
+# acts only in a sleep, because Python drops an exception that is raised in a finalizer.
+TWO_WAITERS = """
+import concurrent.futures
+session = fencedb.Session(connect, 600)
+thread = concurrent.futures.ThreadPoolExecutor(1)
+held = concurrent.futures.ThreadPoolExecutor().submit(session.acquire, "bank", 7).result()
+def queued():
+    queues = session._state.waiters.queues.get(("bank", "7"))
+    return len(queues[None].calls) if queues else 0
+def wait(ahead):
+    while queued() < ahead:
+        time.sleep(0.01)
+    with session.acquire("bank", 7) as owner:
+        return owner.epoch
+def when_both_wait(action):
+    def handle(_, frame):
+        if frame.f_code.co_name == "sleep" and queued() == 2:
+            signal.setitimer(signal.ITIMER_REAL, 0)
+            action()
+    signal.signal(signal.SIGALRM, handle)
+    signal.setitimer(signal.ITIMER_REAL, 0.02, 0.02)
+"""
+
+
+async def until(condition):
+    return await asyncio.to_thread(wait_until, condition)
+
+
+@pytest.mark.parametrize("engine, ahead", [("postgresql", 0), ("sqlite", 1)])
+def test_the_error_of_a_signal_handler_leaves_the_queue_to_the_others(run, database, ahead):
+    program = run(f"""{TWO_WAITERS}
+other = thread.submit(wait, {1 - ahead})
+when_both_wait(lambda: 1 / 0)
+try:
+    wait({ahead})
+except ZeroDivisionError:
+    held.release()
+say(other.result(), queued())""")
+    assert program.process.wait(LONGEST) == 0 and program.said().endswith("2 0\n")
+
+
+@pytest.mark.parametrize("engine", ["postgresql"])
+def test_a_signal_handler_does_not_queue_behind_its_own_thread(run):
+    program = run(f"""{TWO_WAITERS}
+other, epochs = thread.submit(wait, 1), []
+when_both_wait(lambda: (held.release(), epochs.append(wait(0))))
+say(wait(0), other.result(), epochs)""")
+    assert program.process.wait(LONGEST) == 0 and program.said().endswith("3 4 [2]\n")
+
+
+@pytest.mark.parametrize("engine", ["postgresql"])
+def test_a_child_does_not_queue_behind_the_threads_of_its_parent(run):
+    program = run(f"""{TWO_WAITERS}
+other = thread.submit(wait, 0)
+while not queued():
+    time.sleep(0.01)
+if os.fork() == 0:
+    os._exit(wait(0))
+held.release()
+say(sorted([os.waitstatus_to_exitcode(os.wait()[1]), other.result()]))""")
+    assert program.process.wait(LONGEST) == 0 and program.said().endswith("[2, 3]\n")
+
+
+@only("postgresql", awaits=True)
+@pytest.mark.with_newest
+@in_loop
+async def test_tasks_that_are_cancelled_at_any_step_leave_nothing(open_session, database):
+    async def use(key):
+        async with session.acquire("bank", key) as owner, owner.transaction():
+            pass
+
+    async with open_session(lease=600, max_connections=3) as session:
+        for steps, times in itertools.product([0, 1, 2, 3, 5, 8, 30, 100, 300], [1, 2]):
+            tasks = [asyncio.create_task(use(key)) for key in (1, 1, 2, 1)]
+            for _ in range(times):
+                for _ in range(steps):
+                    await asyncio.sleep(0)
+                for task in tasks[:-1]:
+                    task.cancel()
+            await asyncio.wait(tasks)
+            await tasks[-1]
+            assert not any(task.exception() for task in tasks if not task.cancelled())
+        state = session._state
+        await until(lambda: not (database.rows("TABLE fence_candidates") or state.waiters.queues
+                                 or state.waiters.turns or state.pool.slots.users))
+
+
+@only("postgresql", awaits=True)
+@in_loop
+async def test_a_release_does_not_overtake_its_cancelled_claim(database, awaits, proxy):
+    async with fencedb.AsyncSession(lambda: psycopg.AsyncConnection.connect(proxy.dsn), 600,
+                                    max_connections=3) as session:
+        async with (await session.acquire("bank", 1)).transaction():  # opens a second connection
+            pass
+        pool = session._state.pool
+        main = await pool.take()
+        proxy.obey("hold oplog_metadata_upsert")
+        claim = asyncio.ensure_future(session.claim("bank", 7, 5))
+        await until(lambda: proxy.obey("unspent") or proxy.said().split()[-1] == "0")
+        await pool.give(main)
+        claim.cancel()
+        await asyncio.wait([claim])
+
+        # The claim has no answer, so its release had to wait until that connection was given up.
+        assert pool.slots.shared[0].db is None
+        proxy.obey("free")
+
+
+@only("postgresql")
+@pytest.mark.parametrize("most", [None, 4])
+def test_many_threads_share_the_connections(place, bank, database, awaits, most):
+    def connect():
+        made.append(db := psycopg.connect(place[1]))
+        counts.append(sum(not one.closed for one in made[:]))
+        return db
+
+    def job(number):
+        with session.acquire("bank", number % 4, wait=LONGEST if number % 3 else None) as owner:
+            with owner.transaction():
+                owner.append("x")
+
+    made, counts = [], []
+    with fencedb.Session(connect, 600, max_connections=most) as session:
+        with ThreadPoolExecutor(12) as threads:
+            list(threads.map(job, range(60)))
+        wait_until(lambda: not leases(database))
+    assert len(stored(database)[1]) == 60 and max(counts) <= (most or 2 + 4)
+    wait_until(lambda: all(db.closed for db in made))
+
+
+@pytest.mark.parametrize("engine, awaits", EXTENSIONS[1:])
+@pytest.mark.with_newest
+@in_loop
+async def test_the_applications_pool_gets_a_burst_back_at_once(open_pool, database, awaits):
+    kind = fencedb.AsyncSession if awaits else fencedb.Session
+    async with open_pool(6) as pool, inside(kind(pool.getconn, 600)) as session:
+        async with contextlib.AsyncExitStack() as stack:
+            owners = [await do(session.acquire("bank", key)) for key in range(4)]
+            used = [await stack.enter_async_context(inside(one.transaction())) for one in owners]
+        assert sum(not db.closed for db in used) == 2
