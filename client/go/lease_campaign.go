@@ -46,6 +46,7 @@ type request struct {
 	resumes       bool         // see Owner
 	idle          bool         // it has no work yet that could stall
 	leads         bool         // it is a campaign of Lead
+	inherits      bool         // an earlier waiter has polled with its writer
 	retry         bool         // see WithRetry
 	started       *atomic.Bool // a campaign of this call of Lead, Join or Acquire was answered
 	interval      time.Duration
@@ -84,6 +85,8 @@ func (s *Session) request(ctx context.Context, namespace, key string,
 // has 1 to 255 bytes, and a key 1 to 1,024. ctx limits only the wait. While Acquire waits it holds
 // no connection. Once one poll was answered, it outlasts every error of the database, except logins
 // that are refused for ten leases. If its limit ends the wait then, it returns the last error.
+//
+// A session's calls for one key wait in order of arrival, and share one place in the key's line.
 //
 // The error is ErrContended, ErrSetup, ErrConnectionLost, or that of ctx. It is also an error if
 // ctx comes from the key's current owner, because that work would wait for itself.
@@ -126,11 +129,11 @@ func (st standing) skipped() bool { return st.State == "done" || st.State == "ov
 func (s *Session) campaign(ctx context.Context, r request) (*Owner, error) {
 	var owner *Owner
 	var err error
-	var failed atomic.Pointer[error] // the last poll's
+	w := s.enqueue(r)
 	waiting, end := context.WithCancel(context.Background())
 	go func() {
 		defer end()
-		owner, err = s.waitInLine(ctx, r, &failed)
+		owner, err = w.waitInLine(ctx)
 	}()
 	if await(waiting, ctx.Done()) && sleep(waiting, time.Second) {
 		go func() {
@@ -141,92 +144,146 @@ func (s *Session) campaign(ctx context.Context, r request) (*Owner, error) {
 	} else if err == nil || err != ctx.Err() {
 		return owner, err
 	}
-	if last := failed.Load(); last != nil && ctx.Err() == context.DeadlineExceeded {
-		return nil, join(ctx.Err(), *last, "")
+	if last := w.lastFailure(); last != nil && ctx.Err() == context.DeadlineExceeded {
+		return nil, join(ctx.Err(), last, "")
 	}
 	return nil, ctx.Err()
 }
 
-func (s *Session) waitInLine(outer context.Context, r request,
-	failed *atomic.Pointer[error]) (owner *Owner, err error) {
+func (w *waiter) waitInLine(outer context.Context) (owner *Owner, err error) {
+	s := w.session
 	ctx, cancel := until(outer, s.ctx.Done())
 	defer cancel()
-	defer s.withdraw(failed)
-	writer, polled := newWriter(), false
-	var last standing
-	defer func() {
-		if owner != nil || !polled || last.skipped() {
-			return
-		} else if last.Owned {
-			s.undo(release, r.namespace, r.key, last.Epoch, hide(last.Writer))
-		} else if s.campaigns.Load() { // also ends a win whose reply was not read
-			s.undo(resign, r.namespace, r.key, hide(writer))
-		}
-	}()
-	began, moved, told, retry := now(), time.Now(), false, time.Duration(0)
-	for {
+	defer w.leave()
+	if !w.awaitsServer && !isClosed(s.connected) { // the first waiter may await it for ever
 		err = s.reach(ctx, nil)
-		sent, position := now(), last.Position
-		if err == nil {
-			polled = true
-			last, err = s.poll(ctx, r, writer, began.elapsed())
+	}
+	if err == nil {
+		if last := w.awaitFront(ctx); last != nil {
+			err = w.endWith(*last)
+		} else {
+			owner, err = w.pollUntilWon(ctx, outer)
 		}
-		if err == nil {
-			r.started.Store(true)
-			failed.Store(nil)
-			s.succeeded(failed)
+	}
+	if err != nil && outer.Err() != nil {
+		return nil, outer.Err()
+	} else if err != nil && s.ctx.Err() != nil {
+		return nil, errClosed
+	}
+	return owner, err
+}
+
+// leave resigns unless another waiter inherits the place. That also ends a win that no call took.
+func (w *waiter) leave() {
+	if s, q := w.session, w.queue; w.dequeue() {
+		if q.place.polled && s.campaigns.Load() {
+			s.undo(resign, w.namespace, w.key, hide(q.place.writer))
 		}
-		if err == nil && last.Failover && r.resumes && s.failoverWait.isNew(last.RemainingMs) {
-			told = true
-			r.logWait(last)
-		}
-		over := began.elapsed() >= r.wait
-		switch {
-		case outer.Err() != nil:
-			return nil, outer.Err()
-		case s.ctx.Err() != nil:
-			return nil, errClosed
-		case over && isLocked(err):
-			return nil, join(r.contended("", "is in a file that is locked"), err, writer)
-		case err != nil:
-			if over || !r.awaitsServer && !isClosed(s.connected) {
-				return nil, err
-			} else if !s.outlasts(err, r.started.Load()) {
-				return nil, givingUp(err)
-			} else if cause := err; codeOf(err) != "ZF016" {
-				failed.Store(&cause)
-				s.failed(failed, err)
-			} else if !told { // only this key is locked
-				told = true
-				r.logWait(standing{})
-			}
-			retry = connectPause(retry)
-			sleep(ctx, min(retry-sent.elapsed(), r.wait-began.elapsed()))
-			continue
-		case last.skipped():
-			return nil, nil
-		case last.Owned && s.campaigns.Load() && sent.elapsed() > renewalInterval(s.lease):
-			continue // too little of the lease may be left, and a repeat renews it
-		case last.Owned:
-			return s.own(outer, r, last, sent)
-		case over:
-			return nil, r.contended(last.Label, last.obstacle())
-		case last.Position != position:
-			moved = time.Now()
-		case !told && began.elapsed() > 5*time.Second:
-			told = true
-			r.logWait(last)
-		}
-		pause := max(time.Since(moved)/10, time.Duration(last.Position+1)*2*time.Millisecond)
-		sleep(ctx, min(min(pause, 500*time.Millisecond), r.wait-began.elapsed()))
-		retry = 0
+		s.withdraw(q)
 	}
 }
 
+// endWith returns the error of a wait that ends without the key, or nil if its job is skipped.
+func (w *waiter) endWith(last outcome) error {
+	switch {
+	case isLocked(last.err):
+		return join(w.contended("", "is in a file that is locked"), last.err, last.Writer)
+	case last.err != nil:
+		return last.err
+	case last.skipped():
+		w.job.last = last.standing
+		return nil
+	}
+	return w.contended(last.Label, last.obstacle())
+}
+
+// pollUntilWon is the part of a queue's first waiter. ctx ends with outer or the session.
+func (w *waiter) pollUntilWon(ctx, outer context.Context) (*Owner, error) {
+	s, q, p := w.session, w.queue, &w.queue.place
+	w.inherits = p.polled
+	for retry := time.Duration(0); ctx.Err() == nil; {
+		last, sent := w.pollForQueue(ctx)
+		switch err := last.err; {
+		case ctx.Err() != nil || s.ctx.Err() != nil:
+			if last.Owned && !s.campaigns.Load() { // the server chose the writer, so none inherits it
+				s.undo(release, w.namespace, w.key, last.Epoch, hide(last.Writer))
+			}
+			<-ctx.Done()
+		case last.skipped() || w.left() <= 0 && !last.Owned:
+			return nil, w.endWith(last)
+		case err != nil:
+			if !s.outlasts(err, q.started || w.started.Load()) {
+				if errors.Is(err, errRefusedLogin) {
+					w.endAll(outcome{err: givingUp(err)})
+				}
+				return nil, givingUp(err)
+			} else if codeOf(err) != "ZF016" {
+				s.failed(q, err)
+			} else if !p.told { // only this key is locked
+				w.logWait(standing{})
+			}
+			retry = connectPause(retry)
+			w.sleep(ctx, retry-sent.elapsed())
+		case last.Owned && s.campaigns.Load() && sent.elapsed() > renewalInterval(s.lease):
+			// Too little of the lease may be left, and a repeat renews it.
+		case last.Owned:
+			*p = newPlace()
+			return s.own(outer, w.request, last.standing, sent)
+		default:
+			if last.Position != p.position {
+				p.position, p.moved = last.Position, time.Now()
+			} else if !p.told && w.began.elapsed() > 5*time.Second {
+				w.logWait(last.standing)
+			}
+			if retry = 0; w.sleep(ctx, w.pollPause()) {
+				p.moved = time.Now() // the line is about to move
+			}
+		}
+	}
+	return nil, ctx.Err()
+}
+
+// pollForQueue polls once, and tells the other waiters what concerns them.
+func (w *waiter) pollForQueue(ctx context.Context) (last outcome, sent instant) {
+	s, q := w.session, w.queue
+	last.err = s.reach(ctx, nil)
+	if sent = now(); last.err == nil {
+		w.forgetWake()
+		q.place.polled = true
+		last.standing, last.err = s.poll(ctx, w.request, q.place.writer, w.began.elapsed())
+	}
+	if last.err != nil {
+		if ctx.Err() == nil { // otherwise the error may be this call's own
+			w.share(&outcome{last.standing, last.err})
+		}
+		return last, sent
+	}
+	q.started = true
+	w.started.Store(true)
+	s.succeeded(q)
+	switch {
+	case last.skipped():
+		q.place = newPlace() // the poll has resigned
+		if w.interval == 0 { // an interval counts back from each call's start
+			w.endAll(last)
+		}
+		w.share(nil)
+	case last.Owned:
+		w.share(&outcome{standing: standing{Label: s.label}})
+	default:
+		w.share(&outcome{last.standing, last.err})
+	}
+	if last.Failover && w.resumes && s.failoverWait.isNew(last.RemainingMs) {
+		w.logWait(last.standing)
+	}
+	return last, sent
+}
+
 // logWait warns, unless a standby waits for its leader.
-func (r request) logWait(last standing) {
-	r.session.log(r.about(event{name: "waiting", warns: !r.leads || last.Failover}),
-		"fencedb: waiting for %v, which %s", r.name, last.obstacle())
+func (w *waiter) logWait(last standing) {
+	w.queue.place.told = true
+	w.session.log(w.about(event{name: "waiting", warns: !w.leads || last.Failover}),
+		"fencedb: waiting for %v, which %s", w.name, last.obstacle())
 }
 
 func (n name) contended(label, reason string) error {

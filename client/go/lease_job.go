@@ -228,7 +228,7 @@ func (j *job) poll(ctx context.Context, r request, writer string,
 			}
 		}
 		if j.calls = (currentCalls{}); !s.jobs.Load() {
-			j.calls = &olderCalls{}
+			j.calls = &olderCalls{inLine: r.inherits && s.campaigns.Load()}
 		}
 	}
 	j.last, err = j.calls.once(ctx, r, writer, waited)

@@ -23,6 +23,7 @@ func (o *Owner) release(mayJoin bool) error {
 		if o.runIn(context.Background(), tx, release, o.with()...) == nil {
 			o.logReleased()
 			close(o.answered)
+			o.name.wakeWaiters()
 			return nil
 		}
 	}
@@ -84,6 +85,7 @@ func (r *queuedRelease) try(s *Session) (again bool, err error) {
 		r.owner.logNotReleased(err)
 	}
 	close(r.owner.answered)
+	r.owner.name.wakeWaiters()
 	return false, err
 }
 

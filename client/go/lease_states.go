@@ -14,7 +14,7 @@ func (s *Session) own(ctx context.Context, r request, won standing, sent instant
 	s.mu.Lock()
 	closed := s.owners == nil
 	if !closed {
-		s.owners[o] = struct{}{}
+		s.owners[o], s.holders[o.name] = struct{}{}, o
 	}
 	s.mu.Unlock()
 	if closed {
@@ -77,7 +77,9 @@ func (o *Owner) end(reason error) bool {
 	s := o.name.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.owners, o)
+	if delete(s.owners, o); s.holders[o.name] == o {
+		delete(s.holders, o.name)
+	}
 	return true
 }
 

@@ -63,6 +63,8 @@ type Session struct {
 
 	mu       sync.Mutex
 	owners   map[*Owner]struct{} // nil after Close
+	holders  map[name]*Owner     // the latest of owners for each key
+	queues   map[name]map[schedule]*queue
 	fleets   map[*Fleet]struct{} // nil after Close
 	releases []*queuedRelease    // repeatReleases is sending the first one
 }
@@ -93,6 +95,7 @@ func NewSession(ctx context.Context, db *sql.DB, options ...SessionOption) (*Ses
 		logger: textLogger(log.Printf), connected: make(chan struct{}), route: route{down: true},
 		late:    lateDials{arrivals: make(chan *sql.Conn)},
 		stopped: make(chan struct{}), owners: map[*Owner]struct{}{}, fleets: map[*Fleet]struct{}{},
+		holders: map[name]*Owner{}, queues: map[name]map[schedule]*queue{},
 		diagnoses: make(chan diagnosis), hurried: make(chan struct{}, 1)}
 	for _, option := range options {
 		option(s)

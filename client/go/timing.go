@@ -8,6 +8,10 @@ const (
 	releasePause    = 200 * time.Millisecond
 	termInterval    = 250 * time.Millisecond
 
+	longestPollPause = 500 * time.Millisecond
+	eagerPollPause   = 100 * time.Millisecond // for each key that the session waits for
+	eagerWait        = 5 * time.Second
+
 	longestWorkPause = 32 // times fleetInterval
 	// lateDeadline ends a late attempt to connect. Linux gives up on a silent host after 127 s.
 	lateDeadline = 5 * time.Minute

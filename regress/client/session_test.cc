@@ -41,6 +41,26 @@ TEST_P(Sessions, WaiterIsToldWhomItWaitsForAndResignsWhenCancelled) {
   EXPECT_THROW(second.try_acquire("n", "free", options), Cancelled);
 }
 
+TEST_P(Sessions, WaiterBehindAnotherIsToldTooAndCannotWaitInATransaction) {
+  const Session first = open(admin, 1h, "first");
+  const Owner held = first.acquire("n", "k");
+  const Session session = open(other());
+  auto front = meanwhile([&] { session.acquire("n", "k"); });
+  AWAIT(candidates() == "2");
+  AcquireOptions options;
+  options.wait = 1min;
+  options.on_wait = [](const Waiting& told) {
+    EXPECT_EQ(std::tie(told.label, told.position), std::make_tuple("first", 1));
+    throw DatabaseError("enough");
+  };
+  EXPECT_EQ(OUTCOME(session.acquire("n", "k", options)), "database");
+  EXPECT_EQ(candidates(), "2");
+  session.acquire("n", "j").transact([&](Transaction& /*open*/) {
+    EXPECT_EQ(OUTCOME(session.acquire("n", "k", options)), "programming");
+  });
+  session.close();
+}
+
 TEST_P(Sessions, KeyThatIsWonAfterTheCancellationIsGivenUp) {
   AcquireOptions options;
   options.cancellation.emplace();
@@ -235,8 +255,8 @@ TEST_P(SessionsOnAServer, WaitersTakeTurnsToRetry) {
       open(watched(options, url + "?options=-cdefault_transaction_read_only%3Don"));
   const Instant began = now();
   std::vector<std::future<std::string>> waiters(10);
-  for (auto& waiter : waiters) {
-    waiter = meanwhile([&] { session.acquire("n", "k"); });
+  for (size_t key = 0; key < waiters.size(); ++key) {
+    waiters[key] = meanwhile([&, key] { session.acquire("n", std::to_string(key)); });
   }
   AWAIT(sent.count("fence_campaign") >= 15);
   EXPECT_GE(now() - began, 500ms) << "ten first polls, then one in each pause";

@@ -85,7 +85,8 @@ struct AcquireOptions {
   // Lets another thread end the wait.
   std::optional<Cancellation> cancellation;
   // Called by the waiting thread after each poll that did not get the key. If it throws, the wait
-  // ends with that exception. If it is set, a long wait is not logged.
+  // ends with that exception. If it is set, a long wait is not logged. A call that waits behind
+  // another of its session gets that one's latest result, so a slow callback delays them all.
   std::function<void(const Waiting&)> on_wait;
   // Called once when the key is lost, as OwnerOptions::on_lost is. A session makes these calls one
   // at a time, so a slow callback delays later ones. It delays neither renewals nor Owner::loss.
@@ -134,7 +135,8 @@ class Session {
   ~Session();
 
   // Waits in line for the key (fence_campaign), and holds no lock or snapshot meanwhile. ns has 1
-  // to 255 bytes of UTF-8, and key 1 to 1,024. It throws:
+  // to 255 bytes of UTF-8, and key 1 to 1,024. A session's calls for one key wait in order of
+  // arrival, and share one place in the line. It throws:
   //   - Contended (ZF016) if the wait runs out;
   //   - Cancelled if the wait is cancelled;
   //   - ProgrammingError for an argument out of range, a closed session, or a wait without a limit

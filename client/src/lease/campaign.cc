@@ -12,7 +12,6 @@ inline namespace client {
 
 namespace {
 
-constexpr Duration longest_poll{500};
 constexpr Duration long_wait{5000};
 
 // The owners that this thread has acquired, by key.
@@ -47,6 +46,9 @@ class Acquired {
 };
 
 thread_local Acquired acquired;
+
+// For another thread. A plain copy shares its text, by a counter that ThreadSanitizer cannot see.
+Error separate_copy(const Error& error) { return {error.kind(), error.what(), error.detail()}; }
 
 }  // namespace
 
@@ -103,20 +105,54 @@ void Campaign::require_no_self_deadlock() const {
 // None if the wait has run out, or the job is not due.
 std::optional<Owner> Campaign::try_acquire() {
   require_no_self_deadlock();
+  require_uncancelled();
+  pool_->require_no_transaction();
+  return options_.wait == Duration(0) || reaches_front() ? poll_until_won() : std::nullopt;
+}
+
+// False if the wait runs out behind other calls of the session.
+bool Campaign::reaches_front() {
+  waiter_.join();
+  for (std::shared_ptr<const Obstacle> last;;) {
+    last = waiter_.await_front(end_, last.get());
+    require_uncancelled();
+    if (!last) {
+      return true;
+    }
+    const bool is_over = now() >= end_;
+    if (!last->error) {
+      waiting_ = last->waiting;
+      failover_ = last->failover;
+      if (options_.on_wait) {
+        options_.on_wait(waiting_);
+      }
+    } else if (is_over || (!pool_->is_open() && !outlasts(*last->error))) {
+      separate_copy(*last->error).raise();
+    }
+    if (is_over) {
+      return false;
+    }
+  }
+}
+
+std::optional<Owner> Campaign::poll_until_won() {
+  std::shared_ptr<void> turn;
   for (int failures = 0;;) {
     require_uncancelled();
     try {
-      if (std::optional<Owner> owner = poll(); owner || skipped_) {
+      if (std::optional<Owner> owner = poll(std::exchange(turn, nullptr)); owner || skipped_) {
         return owner;
       }
     } catch (const Error& error) {
       require_uncancelled();
+      waiter_.share(Obstacle{{}, false, separate_copy(error)});
       if (now() >= end_ || !outlasts(error)) {
         throw;
       }
       error.code() == Code::contended ? session_->report(error)
-                                      : session_->report_outage(this, error);
+                                      : session_->report_outage(&waiter_.candidacy(), error);
       await_retry(++failures);
+      turn = waiter_.await_turn(end_);
       require_uncancelled();
       if (now() >= end_) {
         throw;
@@ -128,8 +164,9 @@ std::optional<Owner> Campaign::try_acquire() {
     if (now() >= end_) {
       return std::nullopt;
     }
-    const Duration least(2 * std::max<int64_t>(waiting_.position, 1));
-    pause(std::min(std::max((now() - moved_) / 10, least), longest_poll));
+    const bool eager = pool_->engine == Engine::postgresql && now() < began_ + eager_wait;
+    waiter_.sleep_until(std::min(now() + waiter_.poll_pause(eager), end_));
+    turn = waiter_.await_turn(end_);
   }
 }
 
@@ -139,12 +176,13 @@ bool Campaign::outlasts(const Error& error) {
   if (!pool_->is_open()) {
     return error.passing() && options_.wait;  // or a mistyped address would look like a busy key
   }
+  Candidacy& queue = waiter_.candidacy();
   if (error.passing() || dynamic_cast<const ConnectFailure*>(&error) == nullptr) {
-    refused_since_.reset();
-    return error.passing() || answered_ || (is_leader() && session_->knows_leader(ns_, key_));
+    queue.refused_since.reset();
+    return error.passing() || queue.answered || (is_leader() && session_->knows_leader(ns_, key_));
   }
-  refused_since_ = refused_since_.value_or(now());
-  if (now() < *refused_since_ + refusal_limit(session_->options.lease)) {
+  queue.refused_since = queue.refused_since.value_or(now());
+  if (now() < *queue.refused_since + refusal_limit(session_->options.lease)) {
     return true;
   }
   session_->log(escaped(session_->options.label) +
@@ -157,17 +195,20 @@ bool Campaign::is_leader() const {
 }
 
 void Campaign::note_answer() {
-  if (!std::exchange(answered_, true) && is_leader()) {
+  Candidacy& queue = waiter_.candidacy();
+  queue.answered = true;
+  if (is_leader()) {
     session_->note_leader(ns_, key_);
   }
-  refused_since_.reset();
-  session_->report_end(this, true);
+  queue.refused_since.reset();
+  session_->report_end(&queue, true);
 }
 
-std::optional<Owner> Campaign::poll() {
+std::optional<Owner> Campaign::poll(std::shared_ptr<void> turn) {
   session_->prepare();
   const Instant sent = now();
   const Json answer = schedule_.tick || schedule_.min_interval ? ask_once() : ask();
+  turn.reset();
   note_answer();
   const std::string state = answer["state"].text();
   if (state == "done" || state == "overtaken") {
@@ -176,18 +217,24 @@ std::optional<Owner> Campaign::poll() {
       overtaken_by_ = Value(answer["tick"].text()).integer();
     }
     if (!lacks_job_calls_) {
-      undo_.reset();  // fence_once has resigned
+      place().undo.reset();  // fence_once has resigned
     }
+    waiter_.share(std::nullopt);
+    resign();
     return std::nullopt;
   }
   if (!answer["owned"].is_true()) {
     const int64_t position = answer["position"].number().value_or(0);
-    moved_ = position == waiting_.position ? moved_ : now();
+    if (std::exchange(place().position, position) != position) {
+      place().moved = now();
+    }
     waiting_ = {answer["label"].text(), position,
                 Duration(answer["remaining_ms"].number().value_or(0))};
     failover_ = answer["failover"].is_true();
+    waiter_.share(Obstacle{waiting_, failover_, {}});
     return std::nullopt;
   }
+  waiter_.share(Obstacle{{session_->options.label, 1, session_->options.lease}, false, {}});
   const auto owner =
       make_owner(answer["epoch"].number().value(), answer["last"].number().value_or(-1), true);
   if (!answer["run"].is_null()) {
@@ -197,7 +244,7 @@ std::optional<Owner> Campaign::poll() {
   if (now() < sent + renewal_interval(session_->options.lease)) {
     owner->leased(sent);
   } else if (!confirm(owner.get())) {
-    writer_ = random_uuid();  // each is for one ownership
+    place().writer = random_uuid();  // each is for one ownership
     return std::nullopt;
   }
   return hand_out(owner);
@@ -212,16 +259,17 @@ Json Campaign::ask_once() {
     return older_once(*pool_, ns_, key_, schedule_, began_, send, [this] { return ask(); });
   }
   const Value interval = schedule_.min_interval ? schedule_.min_interval->count() : Value();
-  return enter_line("fence_once",
-                    {ns_, key_, writer_, schedule_.tick, interval, session_->options.lease.count(),
-                     session_->options.label, (now() - began_).count()});
+  return enter_line("fence_once", {ns_, key_, place().writer, schedule_.tick, interval,
+                                   session_->options.lease.count(), session_->options.label,
+                                   (now() - began_).count()});
 }
 
 Json Campaign::ask() {
   const int64_t lease = session_->options.lease.count();
   if (!pool_->lacks_campaigns) {
     try {
-      return enter_line("fence_campaign", {ns_, key_, writer_, lease, session_->options.label});
+      return enter_line("fence_campaign",
+                        {ns_, key_, place().writer, lease, session_->options.label});
     } catch (const Error& error) {
       if (!found_missing(pool_, error, "fence_campaign")) {
         throw;
@@ -231,8 +279,9 @@ Json Campaign::ask() {
   Json answer = Json::parse(
       run(pool_->call("try_fence_acquire", {ns_, key_, lease}), Effect::commits).value().text());
   if (answer["owned"].is_true()) {
-    writer_ = answer["writer"].text();
-    undo_ = pool_->call("fence_release", {ns_, key_, answer["epoch"].number(), writer_});
+    place().writer = answer["writer"].text();
+    place().undo =
+        pool_->call("fence_release", {ns_, key_, answer["epoch"].number(), place().writer});
   }
   return answer;
 }
@@ -240,26 +289,26 @@ Json Campaign::ask() {
 // Sends a call that may give the writer a place in the line, or the key.
 Json Campaign::enter_line(const char* function, Values values) {
   const std::optional<Statement> before =
-      std::exchange(undo_, pool_->call("fence_resign", {ns_, key_, writer_}));
+      std::exchange(place().undo, pool_->call("fence_resign", {ns_, key_, place().writer}));
   try {
     return Json::parse(
         run(pool_->call(function, std::move(values)), Effect::commits).value().text());
   } catch (const Error& error) {
     if (error.kind() != ErrorKind::unknown) {
-      undo_ = before;
+      place().undo = before;
     }
     throw;
   }
 }
 
 void Campaign::report_wait() {
-  if (failover_ && now() < end_ && !std::exchange(logged_failover_, true)) {
-    logged_ = true;
+  if (failover_ && now() < end_ && !std::exchange(place().logged_failover, true)) {
+    place().logged = true;
     session_->log("waiting for the key " + name_of(ns_, key_) + ", which " + failover_obstacle());
   }
   if (options_.on_wait) {
     options_.on_wait(waiting_);
-  } else if (now() >= began_ + long_wait && !std::exchange(logged_, true)) {
+  } else if (now() >= began_ + long_wait && !std::exchange(place().logged, true)) {
     session_->log("waiting for the key " + name_of(ns_, key_) + ", which " + owner_name() +
                   " owns");
   }
@@ -277,7 +326,8 @@ std::string Campaign::owner_name() const {
 Owner Campaign::claim(int64_t epoch) {
   const auto once = [&] {
     session_->prepare();
-    return run(pool_->call("oplog_metadata_upsert", {ns_, key_, epoch, writer_}), Effect::commits)
+    return run(pool_->call("oplog_metadata_upsert", {ns_, key_, epoch, place().writer}),
+               Effect::commits)
         .value();
   };
   Value last;
@@ -287,7 +337,7 @@ Owner Campaign::claim(int64_t epoch) {
     if (refusal.code() != Code::other_writer || !refusal.detail().shard) {
       throw;
     }
-    writer_ = pool_->writer;  // only the writer of the shard's Executor may claim its keys
+    place().writer = pool_->writer;  // only the writer of the shard's Executor may claim its keys
     last = attempt(pool_->options.backoff, once, is_unanswered);
   }
   const auto owner = make_owner(epoch, last.is_null() ? -1 : last.integer(), false);
@@ -296,12 +346,12 @@ Owner Campaign::claim(int64_t epoch) {
 }
 
 std::shared_ptr<OwnerState> Campaign::make_owner(int64_t epoch, int64_t last_idx, bool evicted) {
-  const auto log = make_local<LogState>(session_->pool, ns_, key_, epoch, writer_);
+  const auto log = make_local<LogState>(session_->pool, ns_, key_, epoch, place().writer);
   log->set_acquired(last_idx, evicted, session_->channel);
   if (session_->max_stall != Duration::max()) {
     log->end_transaction_at_latch();
   }
-  undo_ = log->call("fence_release");
+  place().undo = log->call("fence_release");
   return make_local<OwnerState>(session_, log, options_);
 }
 
@@ -325,13 +375,17 @@ bool Campaign::confirm(OwnerState* owner) {
 }
 
 Owner Campaign::hand_out(const std::shared_ptr<OwnerState>& owner) {
-  require_uncancelled();
+  if (is_cancelled()) {
+    resign();  // on Fence 0.2.0, the next waiter could not inherit a win
+    require_uncancelled();
+  }
+  PlaceInLine next;
   acquired.add(owner);
   owner->log->note_progress();
   if (!session_->adopt(owner)) {
     throw Cancelled("the session was closed");
   }
-  undo_.reset();
+  place() = std::move(next);
   return Owner(owner);
 }
 
@@ -376,19 +430,12 @@ void Campaign::require_uncancelled() const {
   }
 }
 
-void Campaign::await_retry(int failures) const {
-  const Duration time = std::min(pause_after(failures, pool_->options.backoff), 2 * longest_poll);
-  pause(time);
+void Campaign::await_retry(int failures) {
+  const Duration time =
+      std::min(pause_after(failures, pool_->options.backoff), 2 * longest_poll_pause);
+  waiter_.sleep_until(std::min(now() + time, end_));
   while (now() < end_ && !is_cancelled() && !session_->outage.admits_retry(time)) {
-    pause(Duration(50));
-  }
-}
-
-// In naps, since a signal handler that cancels cannot wake a thread.
-void Campaign::pause(Duration time) const {
-  const Instant end = std::min(now() + time, end_);
-  while (now() < end && !is_cancelled()) {
-    std::this_thread::sleep_for(std::min(left_until(end), Duration(50)));
+    std::this_thread::sleep_for(std::min(left_until(end_), Duration(50)));
   }
 }
 

@@ -14,7 +14,7 @@ class Campaign {
   Campaign(std::shared_ptr<SessionState> session, const std::string& ns, const std::string& key,
            const AcquireOptions& options, const Schedule& schedule = {});
   Campaign(const Campaign&) = delete;
-  // Leaves the line, and gives up a key that was won but not handed out.
+  // Resigns, unless another waiter inherits its place.
   ~Campaign();
 
   // As the calls of Session.
@@ -27,10 +27,12 @@ class Campaign {
 
  private:
   void require_no_self_deadlock() const;
+  bool reaches_front();
+  std::optional<Owner> poll_until_won();
   bool outlasts(const Error& error);
   bool is_leader() const;
   void note_answer();
-  std::optional<Owner> poll();
+  std::optional<Owner> poll(std::shared_ptr<void> turn);
   Json ask_once();
   Json ask();
   Json enter_line(const char* function, Values values);
@@ -42,12 +44,14 @@ class Campaign {
   bool confirm(OwnerState* owner);
   Owner hand_out(const std::shared_ptr<OwnerState>& owner);
   [[noreturn]] void run_out();
+  // Leaves the line, and gives up a key that was won but not handed out.
+  void resign();
+  PlaceInLine& place() const { return waiter_.candidacy().place; }
 
   Result run(const Statement& statement, Effect effect);
   bool is_cancelled() const;
   void require_uncancelled() const;
-  void await_retry(int failures) const;
-  void pause(Duration time) const;
+  void await_retry(int failures);
 
   const std::shared_ptr<SessionState> session_;
   Pool* const pool_;
@@ -58,15 +62,9 @@ class Campaign {
   const Instant began_ = now();
   Instant end_ = Instant::max();
 
-  std::string writer_ = random_uuid();
-  std::optional<Statement> undo_;  // while the writer may have a place or the key
+  Waiter waiter_{&session_->waiters, {ns_, key_}, schedule_, [this] { return is_cancelled(); }};
   Waiting waiting_;
-  Instant moved_ = began_;                // when the position last changed
-  bool answered_ = false;                 // any poll was
-  std::optional<Instant> refused_since_;  // the first of the logins that were refused in a row
-  bool logged_ = false;
   bool failover_ = false;  // is why the last poll lost
-  bool logged_failover_ = false;
 
   bool lacks_job_calls_ = false;
   bool skipped_ = false;

@@ -24,10 +24,15 @@ bool OwnerState::release() {
 }
 
 Campaign::~Campaign() {
-  if (!session_->inherited()) {
-    run_reported([this] { session_->report_end(this, false); }, nullptr);
+  if (session_->inherited() || !waiter_.leave()) {
+    return;
   }
-  if (undo_ && !session_->inherited()) {
+  run_reported([this] { session_->report_end(&waiter_.candidacy(), false); }, nullptr);
+  run_reported([this] { resign(); }, nullptr);
+}
+
+void Campaign::resign() {
+  if (const std::optional<Statement> undo = std::exchange(place(), {}).undo) {
     const Duration lasts = std::max(session_->options.lease, Duration(place_lasts_ms));
     const auto report = [this](const std::exception& failure) {
       // fence_once also serves a SQLite file of 0.2.0, which has no line to leave.
@@ -36,7 +41,7 @@ Campaign::~Campaign() {
         session_->report(failure);
       }
     };
-    run_reported([&] { session_->send_releases({{*undo_, now() + lasts}}); }, report);
+    run_reported([&] { session_->send_releases({{*undo, now() + lasts}}); }, report);
   }
 }
 
@@ -51,8 +56,13 @@ std::vector<Result> SessionState::send_releases(const std::vector<Release>& rele
   const Duration longer = pool->timeout_within(options.lease / 2);
   const Duration on_server = closed_ ? std::max(release_deadline, longer) : release_deadline;
   try {
-    return channel->run_all(statements, Effect::commits, abandoned,
-                            pool->engine == Engine::sqlite ? longer : on_server);
+    std::vector<Result> results =
+        channel->run_all(statements, Effect::commits, abandoned,
+                         pool->engine == Engine::sqlite ? longer : on_server);
+    for (const Statement& sent : statements) {
+      waiters.wake({sent.values.at(0).text(), sent.values.at(1).text()});
+    }
+    return results;
   } catch (const Error& error) {
     if (is_unanswered(error)) {
       release_later(releases);

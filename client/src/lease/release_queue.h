@@ -12,8 +12,8 @@ namespace fence {
 inline namespace client {
 
 struct Release {
-  Statement statement;
-  Instant expiry;  // of the lease or the place in line, after which it is needless
+  Statement statement;  // its first two values are the namespace and the key
+  Instant expiry;       // of the lease or the place in line, after which it is needless
 };
 
 class ReleaseQueue {

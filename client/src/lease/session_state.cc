@@ -95,6 +95,7 @@ bool SessionState::adopt(const std::shared_ptr<OwnerState>& owner) {
       changed_.notify_all();
     }
   }
+  waiters.note_owned({owner->log->ns, owner->log->key});
   // The log drops its listener when it latches, which every release makes it do.
   owner->log->on_latch([owner](const Error& why) { owner->session->note_loss(owner, why); });
   return true;

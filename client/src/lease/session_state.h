@@ -7,6 +7,7 @@
 
 #include "client/src/lease/outage.h"
 #include "client/src/lease/states.h"
+#include "client/src/lease/waiters.h"
 
 namespace fence {
 inline namespace client {
@@ -28,6 +29,7 @@ class SessionState : public ProcessLocal {
   const bool for_one_key;
   const std::shared_ptr<Channel> channel;
   Outage outage;
+  Waiters waiters;
 
   // Opens the connection for renewals, unless it is there.
   void prepare();
@@ -85,7 +87,7 @@ class SessionState : public ProcessLocal {
   std::mutex mutex_;
   std::condition_variable changed_;
   std::set<std::shared_ptr<OwnerState>> owned_;
-  std::set<std::pair<std::string, std::string>> leaders_;  // namespaces and keys
+  std::set<KeyName> leaders_;
   // No key is due before these times, so the threads need not look at the keys until then.
   Instant next_renewal_ = Instant::max();
   Instant next_loss_ = Instant::max();

@@ -54,6 +54,7 @@ std::optional<Error> OwnerState::wait_for_loss(Duration timeout) {
 }
 
 void SessionState::note_loss(const std::shared_ptr<OwnerState>& owner, const Error& why) {
+  waiters.note_ended({owner->log->ns, owner->log->key});
   const std::lock_guard lock(mutex_);
   owned_.erase(owner);
   if (!owner->released && !closed_) {

@@ -14,6 +14,10 @@ constexpr size_t renewal_batch = 2000;  // keys in one statement
 constexpr Duration release_deadline{2000};
 constexpr Duration release_pause{200};
 
+constexpr Duration longest_poll_pause{500};
+constexpr Duration eager_poll_pause{100};  // for each key that the session waits for
+constexpr Duration eager_wait{5000};
+
 // These two count from when the last successful renewal was sent.
 constexpr Duration renewal_interval(Duration lease) { return lease / 3; }
 constexpr Duration loss_after(Duration lease) { return lease * 3 / 4; }

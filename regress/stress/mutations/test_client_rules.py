@@ -57,7 +57,7 @@ RULES = {
     "owner lapses": ("log_state", "!latch_ && now() >= lapse_", "false", "SlowCallback"),
     "owner is refused": ("renewal", "error.kind() == ErrorKind::refused) {", "false) {", "RefusedRenewal"),
     "wait is confirmed": ("campaign", "now() < sent + renewal_interval(session_->options.lease)", "true", "IsAcquiredAgain"),
-    "campaign resigns": ("release_queue", "undo_ && !session_->inherited()", "false", "LostReplyResigns"),
+    "campaign resigns": ("release_queue", "run_reported([this] { resign(); }, nullptr);", "", "LostReplyResigns"),
     "own key": ("campaign", "end_ == Instant::max() ?", "true ?", "LimitedWaitGets"),
     "last look": ("older_jobs", "attempt(pool.options.backoff, skip, is_unanswered)", "Json()", "LookedAtAfter"),
     "first look": ("campaign", "(now() - began_).count()", "0", "OutlastsTheInterval"),
