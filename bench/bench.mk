@@ -9,7 +9,7 @@ bench:  ## compare Fence with plain SQL; PARTS="append batch" selects parts
 bench-quick:  ## check the performance targets in a few minutes
 bench bench-quick:
 	@scripts/deps bench
-	@$(MAKE) --no-print-directory -s -j$(JOBS) sqlite pg sql-edition $(CLIENT)/fence clients node-modules node-pg $(addprefix $(BENCH)/,load held_lock trips sqlite sqlite_protected)
+	@$(MAKE) --no-print-directory -s -j$(JOBS) sqlite pg sql-edition $(CLIENT)/fence clients node-modules node-pg $(addprefix $(BENCH)/,load held_lock trips cycles sqlite sqlite_protected)
 	@$(PYTHON) bench/run.py --scale $(SCALE) $(PARTS)
 
 $(BENCH)/load: bench/load.cc bench/load_client.h Makefile
@@ -18,7 +18,8 @@ $(BENCH)/load: bench/load.cc bench/load_client.h Makefile
 
 $(BENCH)/held_lock: bench/held_lock.cc $(CLIENT)/libfence_client.a
 $(BENCH)/trips: bench/trips/calls.cc $(CLIENT)/libfence_client.a
-$(BENCH)/held_lock $(BENCH)/trips:
+$(BENCH)/cycles: bench/cycles/callers.cc $(CLIENT)/libfence_client.a
+$(BENCH)/held_lock $(BENCH)/trips $(BENCH)/cycles:
 	@mkdir -p $(@D)
 	$(CXX) $(COMMON) $(CLIENT_INCLUDES) -o $@ $^ $(CLIENT_LIBS)
 

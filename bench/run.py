@@ -25,9 +25,8 @@ from work import PAYLOAD_BYTES  # noqa: E402
 BULK = ("bulk_sql", "bulk_extension", "bulk_sqlite", "bulk_ordinary", "bulk_growth", "bulk_mixed")
 WITH_TARGETS = ("append", "batch", "reads", "traces", "instructions", "claims", "refusals", "protect", "acquire",
                 "quorum", "locks", "sql_edition", "campaigns", "history", "sqlite", *BULK)
-OTHERS = ("buffers",
-          "blocks", "services", "leases", "layout", "growth", "scaling", "clients", "trips", "fleets",
-          "recovery", "status", "released", "shortcuts", "pinned")
+OTHERS = ("blocks", "services", "leases", "layout", "growth", "scaling", "buffers", "clients", "trips",
+          "cycles", "idle", "fleets", "recovery", "status", "released", "shortcuts", "pinned")
 PARTS = {name: importlib.import_module(f"parts.{name}") for name in WITH_TARGETS + OTHERS}
 
 # Neither a checkpoint nor a vacuum is to fall into the round of one variant.

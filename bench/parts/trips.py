@@ -35,13 +35,23 @@ ROUNDS = 8
 Command = Sequence[object]
 
 
-def programs(build: Path) -> dict[str, Command]:
+def programs(build: Path, part: str = "trips", name: str = "calls") -> dict[str, Command]:
     python = ["env", f"PYTHONPATH={build}/python-package", sys.executable,
-              TOP / "bench/trips/calls.py"]
+              TOP / f"bench/{part}/{name}.py"]
     return {"python": python, "asyncio": [*python, "--async"],
             "node": ["env", f"NODE_PATH={build}/node-pg/node_modules:{build}/node-package", "node",
-                     TOP / "bench/trips/calls.js"],
-            "go": [TOP / "scripts/go", "run", "./bench/trips/go"], "cpp": [build / "bench/trips"]}
+                     TOP / f"bench/{part}/{name}.js"],
+            "go": [TOP / "scripts/go", "run", f"./bench/{part}/go"],
+            "cpp": [build / "bench" / part]}
+
+
+def installed_programs(build: Path, *part_and_name: str) -> dict[str, Command]:
+    commands = programs(build, *part_and_name)
+    if not (build / "node-pg/built").exists():
+        del commands["node"]
+    if subprocess.run([TOP / "scripts/go", "version"], capture_output=True).returncode != 0:
+        del commands["go"]
+    return commands
 
 
 def hooked_programs(build: Path) -> dict[str, Command]:
@@ -72,29 +82,30 @@ def started(*command: object) -> Iterator[Callable[[str], str]]:
         yield ask
 
 
-def count(command: Command, dsn: str, calls: Iterable[str] = CALLS) -> dict[str, int]:
-    """The round trips of each call that the program has, on connections that are warm."""
+@contextmanager
+def relayed(dsn: str) -> Iterator[tuple[Callable[[str], str], str]]:
+    """Yields a function that gives orders to a relay, and the database's URL through it."""
     address = conninfo_to_dict(dsn)
     socket = os.path.join(str(address["host"]), f".s.PGSQL.{address['port']}")
     with started(sys.executable, TOP / "regress/support/proxy.py", socket) as relay:
         query = urlencode({"host": address["host"], "port": relay(""), "user": address["user"]},
                           safe="/")
-        with started(*command, f"postgresql:///{address['dbname']}?{query}") as program:
-            found = {}
-            for call in list(calls) * ROUNDS:
-                before = int(relay("trips"))
-                if program(call) == "ok":
-                    found[call] = int(relay("trips")) - before
-            return found
+        yield relay, f"postgresql:///{address['dbname']}?{query}"
+
+
+def count(command: Command, dsn: str, calls: Iterable[str] = CALLS) -> dict[str, int]:
+    """The round trips of each call that the program has, on connections that are warm."""
+    with relayed(dsn) as (relay, url), started(*command, url) as program:
+        found = {}
+        for call in list(calls) * ROUNDS:
+            before = int(relay("trips"))
+            if program(call) == "ok":
+                found[call] = int(relay("trips")) - before
+        return found
 
 
 def run(server: Server, scale: Scale, report: Report) -> None:
-    commands = programs(server.build)
-    if not (server.build / "node-pg/built").exists():
-        del commands["node"]
-    if subprocess.run([TOP / "scripts/go", "version"], capture_output=True).returncode != 0:
-        del commands["go"]
-    tables = [("Round trips", commands, CALLS)]
+    tables = [("Round trips", installed_programs(server.build), CALLS)]
     if hooked := hooked_programs(server.build):
         tables.append(("Round trips with the hook", hooked, HOOKED_CALLS))
     else:

@@ -1,14 +1,9 @@
 'use strict';
 // Node's calls for the part `trips`:  calls.js URL
 const { createInterface } = require('node:readline');
-const { URL } = require('node:url');
 const { Session } = require('fencedb');
-const { Client } = require('pg');
+const { connect } = require('./connect');
 
-// Older versions of pg ignore the host and port of a query string.
-const { pathname, searchParams } = new URL(process.argv[2]);
-const address = { database: pathname.slice(1), ...Object.fromEntries(searchParams) };
-const connect = () => new Client(address);
 const insert = (db) => db.query('INSERT INTO trip VALUES ($1)', [1]);
 
 async function main() {

@@ -23,7 +23,8 @@ WARNS = pytest.mark.expects_in_log("there is no transaction in progress|fence te
 
 def test_gofmt_and_vet():
     shared = (f"./regress/client/go/{name}" for name in ("actor", "api", "drivers", "pgx/_debian"))
-    go("vet", "fencedb", *shared, "./bench/go_append", "./bench/trips/go", "./bench/recovery/go")
+    go("vet", "fencedb", *shared, "./bench/go_append", "./bench/trips/go", "./bench/recovery/go",
+       "./bench/cycles/go")
     assert succeed(DEBIANS_GO / "gofmt", "-l", *sources.files(".go")) == ""
 
 
