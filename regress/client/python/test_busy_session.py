@@ -100,23 +100,24 @@ async def test_tasks_that_are_cancelled_at_any_step_leave_nothing(open_session, 
 
 
 @only("postgresql", awaits=True)
+@pytest.mark.parametrize("call", ["oplog_metadata_upsert", "fenced_append"])
 @in_loop
-async def test_a_release_does_not_overtake_its_cancelled_claim(database, awaits, proxy):
+async def test_no_release_overtakes_a_cancelled_write(database, awaits, proxy, call):
     async with fencedb.AsyncSession(lambda: psycopg.AsyncConnection.connect(proxy.dsn), 600,
                                     max_connections=3) as session:
-        async with (await session.acquire("bank", 1)).transaction():  # opens a second connection
-            pass
-        pool = session._state.pool
-        main = await pool.take()
-        proxy.obey("hold oplog_metadata_upsert")
-        claim = asyncio.ensure_future(session.claim("bank", 7, 5))
+        owner, pool = await session.acquire("bank", 1), session._state.pool
+        main = await pool.take()  # so that the write gets the further connection
+        proxy.obey(f"hold {call}")
+        write = asyncio.ensure_future(owner.append("x") if call == "fenced_append"
+                                      else session.claim("bank", 7, 5))
         await until(lambda: proxy.obey("unspent") or proxy.said().split()[-1] == "0")
+        further = pool.slots.shared[0].db
         await pool.give(main)
-        claim.cancel()
-        await asyncio.wait([claim])
+        write.cancel()
+        await asyncio.wait([write])
+        await owner.release()
 
-        # The claim has no answer, so its release had to wait until that connection was given up.
-        assert pool.slots.shared[0].db is None
+        assert further.closed  # the write has no answer, so a release had to wait for that
         proxy.obey("free")
 
 
