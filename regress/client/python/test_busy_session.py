@@ -110,7 +110,7 @@ async def test_no_release_overtakes_a_cancelled_write(database, awaits, proxy, c
         proxy.obey(f"hold {call}")
         write = asyncio.ensure_future(owner.append("x") if call == "fenced_append"
                                       else session.claim("bank", 7, 5))
-        await until(lambda: proxy.obey("unspent") or proxy.said().split()[-1] == "0")
+        await until(lambda: proxy.obey("unspent") == 0)
         further = pool.slots.shared[0].db
         await pool.give(main)
         write.cancel()

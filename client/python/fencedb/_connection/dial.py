@@ -67,7 +67,14 @@ class Dialer:
     async def attempt(self, connection: Connection, limit: float, give_up: GiveUp) -> bool:
         began = now()
         try:
-            is_attached = await self.log_in(connection, limit, give_up)
+            db = await self.calls.outcome(limit, give_up)
+            if db is None:
+                raise self.timed_out(limit)
+            if isinstance(db, Exception):
+                raise self.explained(db)
+            if db is not SQLITE:
+                await self.attach(connection, db, limit)
+                self.calls.hosts.note_connection(db)
         except ConnectionLost as error:
             if not give_up():
                 self.pause = connect_pause(self.pause)
@@ -76,18 +83,6 @@ class Dialer:
             raise
         self.pause = self.next_at = 0
         self.failure, self.refusals = (-math.inf, self.failure[1]), None
-        return is_attached
-
-    async def log_in(self, connection: Connection, limit: float, give_up: GiveUp) -> bool:
-        """By itself, it holds up no other attempt, and its failure is not counted."""
-        db = await self.calls.outcome(limit, give_up)
-        if db is None:
-            raise self.timed_out(limit)
-        if isinstance(db, Exception):
-            raise self.explained(db)
-        if db is not SQLITE:
-            await self.attach(connection, db, limit)
-            self.calls.hosts.note_connection(db)
         return db is not SQLITE
 
     async def open_file(self, connection: Connection) -> None:

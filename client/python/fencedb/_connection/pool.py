@@ -50,6 +50,10 @@ class Pool:
         self.renewing: Connection = PostgresConnection(runtime)
         self.calls = ConnectCalls(connect, runtime, self.deadline, (self.main, self.renewing))
         self.dialer = Dialer(self.calls, runtime, lease)
+        # For `grow`, so that it neither delays another attempt nor takes its connection.
+        self.further = Dialer(ConnectCalls(connect, runtime, self.deadline, self.calls.first_two),
+                              runtime, lease)
+        self.further.calls.hosts = self.calls.hosts
         self.local = threading.local()
         self.files: weakref.WeakSet[SqliteConnection] = weakref.WeakSet()
         self.outage = Outage(label)
@@ -172,7 +176,7 @@ class Pool:
                 connection := self.slots.claim_closed(Request(), self.slots.shared)):
             try:
                 if not connection.db:  # or a transaction has opened it just before the claim
-                    await self.dialer.log_in(connection, self.deadline, lambda: self.closed)
+                    await self.further.attempt(connection, self.deadline, lambda: self.closed)
                     connection.idle_since = now()
             except Exception:
                 self.grow_at = now() + GROWTH_PAUSE
@@ -288,6 +292,7 @@ class Pool:
         """A connection that is in use is closed when it is given back."""
         self.closed = True
         self.calls.drop_late()
+        self.further.calls.drop_late()
         own, self.local = getattr(self.local, "connection", None), threading.local()
         if own and not own.busy:
             await own.close()
