@@ -69,6 +69,7 @@ other = thread.submit(wait, 0)
 while not queued():
     time.sleep(0.01)
 if os.fork() == 0:
+    signal.alarm({LONGEST})  # nothing else would end a child that hangs
     os._exit(wait(0))
 held.release()
 say(sorted([os.waitstatus_to_exitcode(os.wait()[1]), other.result()]))""")

@@ -32,14 +32,15 @@ async def acquire(candidate: Candidate, wait: float, has_led: bool = False,
     from term to term by passing `has_led`, and needs to keep nothing else."""
     campaign = Campaign(candidate, wait, give_up)
     try:
-        await campaign.join(has_led)
-        return await campaign.run()
+        try:
+            await campaign.join(has_led)
+            return await campaign.run()
+        finally:
+            await campaign.leave()
     except BaseException as error:
         if candidate.lease.me:
             await candidate.give_up()
         raise UnknownOutcome(str(error)) if isinstance(error, Unconfirmed) else error
-    finally:
-        await campaign.leave()
 
 
 class Campaign(Waiter):
