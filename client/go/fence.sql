@@ -1789,7 +1789,8 @@ CREATE OR REPLACE FUNCTION fence_internal.judge_owner(r fence_internal.record,
   me fence_internal.claimant)
 RETURNS text[] LANGUAGE sql
 RETURN CASE
-  WHEN r.epoch IS NULL THEN ARRAY['ZF003', 'no_record: %1$s has never been claimed',
+  WHEN r.epoch IS NULL THEN ARRAY['ZF003',
+    'no_record: %1$s has never been claimed, or was removed',
     'call fence_acquire or oplog_metadata_upsert first']
   WHEN r.deleted_at IS NOT NULL THEN ARRAY['ZF003', 'no_record: %1$s was deleted at epoch %4$s',
     'call fence_acquire or claim an epoch above %4$s to create the key again']

@@ -46,7 +46,7 @@ const Reason written_by_other = {Code::other_writer,
                                  "pass the writer that owns the key, or take the key over with "
                                  "fence_acquire or a claim above epoch %s",
                                  take_from_shard};
-const Reason never_claimed = {Code::no_record, "%k has never been claimed",
+const Reason never_claimed = {Code::no_record, "%k has never been claimed, or was removed",
                               "call fence_acquire or oplog_metadata_upsert first"};
 const Reason key_deleted = {Code::no_record, "%k was deleted at epoch %s",
                             "call fence_acquire or claim an epoch above %s to create the key again",
@@ -59,7 +59,7 @@ const Reason claim_below_used = {
     Code::stale_epoch,
     "cannot claim %k at epoch %e because its epochs up to %s are used up, although it has no owner",
     "claim an epoch above %s", ask_for_next};
-const Reason nothing_to_reset = {Code::no_record, "%k has never been claimed",
+const Reason nothing_to_reset = {Code::no_record, "%k has never been claimed, or was removed",
                                  "check the namespace and key in oplog_status"};
 const Reason reset_not_lower = {
     Code::out_of_range,

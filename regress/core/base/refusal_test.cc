@@ -137,7 +137,8 @@ const Saying ownership_sayings[] = {
      "key \"n/k\" is owned at epoch 8 by another writer (01020304)",
      "pass the writer that owns the key, or take the key over with fence_acquire or a claim above "
      "epoch 8"},
-    {&reasons::never_claimed, "ZF003 no_record", "key \"n/k\" has never been claimed",
+    {&reasons::never_claimed, "ZF003 no_record",
+     "key \"n/k\" has never been claimed, or was removed",
      "call fence_acquire or oplog_metadata_upsert first"},
     {&reasons::key_deleted, "ZF003 no_record", "key \"n/k\" was deleted at epoch 8",
      "call fence_acquire or claim an epoch above 8 to create the key again"},
@@ -160,7 +161,8 @@ const Saying ownership_sayings[] = {
      "cannot claim key \"n/k\" at epoch 7 because its epochs up to 8 are used up, although it has "
      "no owner",
      "claim an epoch above 8"},
-    {&reasons::nothing_to_reset, "ZF003 no_record", "key \"n/k\" has never been claimed",
+    {&reasons::nothing_to_reset, "ZF003 no_record",
+     "key \"n/k\" has never been claimed, or was removed",
      "check the namespace and key in oplog_status"},
     {&reasons::reset_not_lower, "ZF010 out_of_range",
      "cannot reset key \"n/k\" to epoch 7 because that is not below its current epoch 8",
