@@ -1,4 +1,4 @@
-"""Short leases over a slow link vs advisory locks, and beside waiters. CLIENTS='go node' selects."""
+"""Short leases on a slow link vs advisory locks, and beside waiters. CLIENTS='go node' selects."""
 # The modules of bench/ have no annotations and are not on the path that mypy searches.
 # mypy: disable-error-code=import
 import os
@@ -21,10 +21,12 @@ FAR_MS, NEAR_MS, LIMIT = 100, 10, 9
 WORKS = {"empty": "acquire and release", "write": "acquire, one transaction and release"}
 RATES = {"bare_1": "1 key, bare driver", "fence_1": "1 key", "fence_16": "16 keys",
          "bare_8": f"bare driver on {LIMIT - 1} connections",
-         "limited_16": f"16 keys, at most {LIMIT} connections", "ratio": "that over the bare driver"}
+         "limited_16": f"16 keys, at most {LIMIT} connections",
+         "ratio": "that over the bare driver"}
 CROWDS = {"beside_1.polls": "polls during a free key's cycle, beside 100 waiters for one key",
           "beside_1.ms": "that cycle, ms",
-          "beside_60.polls": "the same beside waiters for 60 keys", "beside_60.ms": "that cycle, ms",
+          "beside_60.polls": "the same beside waiters for 60 keys",
+          "beside_60.ms": "that cycle, ms",
           "hot": "polls and releases of 20 callers of one key",
           "silent": "seconds for a cycle after the idle connections fell silent"}
 Figures = Iterator[tuple[str, Any]]

@@ -41,4 +41,5 @@ def run(server: Server, scale: Scale, report: Report) -> None:
                 rows.append([text, edition, *(report.note(f"idle.{edition}.{role}.{name}", value)
                                               for name, value in found.items())])
     report.table("An idle Python process, with the default lease",
-                 ("", "edition", "statements a minute", "bytes of WAL a minute", "connections"), rows)
+                 ("", "edition", "statements a minute", "bytes of WAL a minute", "connections"),
+                 rows)

@@ -101,6 +101,16 @@ def test_a_run_leaves_figures_and_their_targets(tmp_path):
 
 
 @pytest.mark.long
+def test_a_run_of_cycles_and_idle_counts_statements(tmp_path):
+    done = subprocess.run(["env", "CLIENTS=python", BENCH / "run.py", "--scale", "smoke", "--out", tmp_path, "cycles", "idle"],
+                          capture_output=True, text=True, check=False, timeout=600)
+    assert done.returncode == 0, done.stderr
+    figures = json.loads((tmp_path / "latest.json").read_text())
+    assert 0 < figures["cycles.python.write.fence_1"] < 2  # five round trips of 100 ms
+    assert figures["cycles.python.hot"] >= 40 and "idle.sql.member.wal_bytes" in figures
+
+
+@pytest.mark.long
 @pytest.mark.expects_in_log('not_asserted: table "fenced" was written')  # in mode warn
 def test_a_run_of_bulk_measures_all_its_targets(tmp_path):
     done = subprocess.run([BENCH / "run.py", "--scale", "smoke", "--out", tmp_path, "bulk"],

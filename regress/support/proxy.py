@@ -10,6 +10,7 @@ input. The first five orders are spent on the next request with TEXT in it:
     cut-after TEXT    it ends when the server has answered, and the client never sees the answer
     hold TEXT         the request stays here, also when its client has gone
     hold-answer TEXT  the server runs it, and its answer stays here
+    withheld          how many such answers have arrived, and are not yet freed
     fatal STATE MESSAGE at TEXT
                       as cut-before, but the client is first sent that error. With PANIC:STATE,
                       that is its severity
@@ -67,7 +68,7 @@ def raising(error):
 class Link:
     def __init__(self, client):
         self.client, self.server = client, socket.socket(socket.AF_UNIX)
-        self.mute = self.silent = self.asking = self.holds_answer = False
+        self.mute = self.silent = self.asking = self.holds_answer = self.withheld = False
         self.freed, self.answered = threading.Event(), threading.Event()
 
     def cut(self):
@@ -84,7 +85,9 @@ class Link:
         with contextlib.suppress(OSError):
             while answer := self.server.recv(1 << 16):
                 if self.holds_answer:
+                    self.withheld = True
                     self.freed.wait()
+                    self.withheld = False
                 self.asking = False
                 if READY in answer:
                     self.answered.set()
@@ -176,6 +179,8 @@ class Proxy:
                     link.pass_end()
             elif order in ("refuse", "admit"):
                 self.refusal, self.bars = text and fatal(text), {}
+            elif order == "withheld":
+                return sum(link.withheld for link in self.held)
             elif order == "delay":
                 self.delay = float(text) / 1000
             elif order == "count":

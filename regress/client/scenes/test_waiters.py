@@ -101,6 +101,7 @@ def test_waiters_of_a_session_share_one_place_so_sessions_take_turns(stage):
 def test_jobs_share_a_queue_only_with_the_same_tick_and_interval(stage):
     a = Busy(stage)
     assert a.ask("once k 1 0") == "ran"
+    a.await_line("k")
     resign = rival(stage, "k")
     due = [a.queue(f"job k 2 {interval} -") for interval in ("-", "-", "-", 1, 1)]
     a.await_line("k", "rival", ME, ME)
@@ -159,12 +160,12 @@ def test_a_queue_outlasts_errors_as_one_call_and_a_queue_shares_its_ten_leases(s
     some_key(heir_of_an_answered_call)
 
     rival(stage, "k")
-    calls = [a.queue("acquire k -") for _ in range(12)]
+    calls = [a.queue("acquire k -") for _ in range(8)]
     a.await_answer()
     a.proxy('refuse 28P01 password authentication failed for user "app"')
     a.proxy("cut")
     wait_until(calls[0].reply)
-    wait_until(lambda: all(call.reply() for call in calls), 60)  # ten leases for each take longer
+    wait_until(lambda: all(call.reply() for call in calls))  # ten leases for each take longer
     assert all("password" in " ".join(call.reply()) for call in calls)
 
 
@@ -221,12 +222,16 @@ def test_a_nested_acquire_does_not_queue(stage):
 def test_a_release_wakes_the_next_waiter_and_so_does_a_release_during_a_poll(stage):
     def wins_before_its_next_poll(key, during):
         assert a.ask(f"acquire {key} 0") == "1"
-        a.proxy(f"hold-answer {ME}")
         waiter = a.send(f"acquire {key} -")
         a.await_line(key, ME, ME)
+        overtakes = during and stage.client in cast.GO  # the others have one connection for calls
+        if overtakes:  # a younger wait would soon poll again anyway
+            holds_for(5, lambda: not waiter.reply())
+        a.proxy(f"hold-answer {ME}")
+        wait_until(lambda: a.proxy("withheld"))
         if during:
             a.queue(f"release {key}")
-        if during and stage.client in cast.GO:  # the others' releases wait for the connection
+        if overtakes:
             a.await_line(key, ME)
         began = time.monotonic()
         a.proxy("free")

@@ -1,0 +1,21 @@
+"""Removes one rule at a time from Go's queue of waiters. Its scene must then fail."""
+import pytest
+from stress.mutations.patched_client import assert_noticed
+
+pytestmark = pytest.mark.mutations
+
+# a part of the scene's name: the file, what stands there, and what is put in its place
+RULES = {
+    "inherits_the_place": ("lease_campaign.go", "w.inherits = p.polled", "*p = newPlace()"),
+    "as_one_call": ("lease_campaign.go", "q.started = true", ""),
+    "without_an_outcome": ("lease_waiters.go", "\t\t\tawait(ctx, w.woken)", "return &outcome{}"),
+    "during_a_poll": ("lease_campaign.go", "q.started = true", "w.forgetWake()"),
+    "release_wakes": ("lease_release_queue.go", "r.owner.name.wakeWaiters()", ""),
+    "polls_often": ("lease_waiters.go", "p.position == 1", "false"),
+}
+
+
+@pytest.mark.parametrize("scene", RULES)
+def test_a_removed_rule_is_noticed(scene, tmp_path):
+    test = "scenes/test_waiters.py", f"{scene} and {{client}}-postgresql"
+    assert_noticed("go_pq", (*RULES[scene], test), tmp_path)
