@@ -154,3 +154,23 @@ async def test_the_applications_pool_gets_a_burst_back_at_once(open_pool, databa
             owners = [await do(session.acquire("bank", key)) for key in range(4)]
             used = [await stack.enter_async_context(inside(one.transaction())) for one in owners]
         assert sum(not db.closed for db in used) == 2
+
+
+@only("postgresql", awaits=True)
+@in_loop
+async def test_a_cancelled_statement_leaves_no_backend_beyond_the_limit(open_session, database):
+    """psycopg 3.1 does not cancel it."""
+    async def work():
+        async with session.acquire("bank", 7) as owner, owner.transaction() as db:
+            await db.execute("SELECT pg_sleep(600)")
+
+    def sleepers():
+        return database.rows("SELECT pid FROM pg_stat_activity WHERE datname = current_database()"
+                             " AND wait_event = 'PgSleep'")
+
+    async with open_session(lease=600, max_connections=3) as session:
+        task = asyncio.create_task(work())
+        await until(sleepers)
+        task.cancel()
+        await asyncio.wait([task])
+        await until(lambda: not sleepers())

@@ -262,6 +262,15 @@ def test_a_transaction_waits_for_a_connection_while_its_key_is_owned(stage, behi
 
 
 @WITH_A_POOL
+def test_work_that_hangs_loses_its_connection_with_its_key(stage, behind_proxy):
+    a, _ = behind_proxy(keys=2, max_connections=3, lease=9000)
+    hanging, waiting = a.send("write k0 stale pause").paused(), a.send("write k1 next")
+    stage.one("SELECT fence_depose('scene', 'k0')")
+
+    assert [waiting.answer(), hanging.go(), stage.notes()] == ["ok", "refused", ["next"]]
+
+
+@WITH_A_POOL
 def test_nested_transactions_and_a_fleet_exceed_max_connections(stage, behind_proxy):
     a, _ = behind_proxy(keys=2, max_connections=3)
     assert [a.ask("within k0 k1 inner"), a.ask(f"join 2 {NEVER} 0 idle")] == ["ok", "ok"]

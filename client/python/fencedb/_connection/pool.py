@@ -237,6 +237,8 @@ class Pool:
     def keeps(self, connection: Connection) -> bool:
         if self.sqlite:
             return not self.closed and connection is getattr(self.local, "connection", None)
+        if connection not in self.slots.all():  # it has been replaced
+            return False
         # The other users of the application's pool may be waiting for it.
         return not (getattr(connection.db, "_pool", None) and connection in self.slots.spare
                     and self.slots.has_too_many_idle())

@@ -106,6 +106,12 @@ class Slots:
                 connection.busy = connection.lent = False
                 self.free(connection)
 
+    def replace(self, connection: Connection) -> None:
+        """For one that was cut. Its transaction's work may hang, and never give it back."""
+        with suppress(ValueError):
+            self.shared[self.shared.index(connection)] = PostgresConnection(self.runtime)
+            self.wake_next()
+
     def wake_next(self) -> None:
         for request in {*self.line[:1], self.first_call()}:
             if request:

@@ -45,7 +45,8 @@ class Ownership(Candidate):
 
     def may_cancel(self) -> bool:
         """Whether a cut also cancels the statement on PostgreSQL, which would not notice it."""
-        return not self.session.pool.sqlite and bool(self.turns or self.is_limited())
+        pool = self.session.pool
+        return not pool.sqlite and bool(self.turns or pool.slots.most_shared or self.is_limited())
 
     def is_limited(self) -> bool:
         """Whether the application has asked that work which hangs be ended."""
@@ -54,6 +55,7 @@ class Ownership(Candidate):
     def cut(self) -> None:
         if connection := self.connection:
             connection.cut()
+            self.session.pool.slots.replace(connection)
             if self.is_limited():
                 connection.interrupt()
             if self.cancel:
