@@ -18,10 +18,13 @@ class Interrupter:
     handler: object = None
     action: Callable[[], object] | None = None
 
+    def can_interrupt(self) -> bool:
+        """Any other handler would take the signal for a request to stop."""
+        return bool(self.handler and signal.getsignal(signal.SIGTERM) is self.handler
+                    and hasattr(signal, "pthread_kill"))
+
     def interrupt(self, action: Callable[[], object]) -> bool:
-        """False if it cannot. Any other handler would take the signal for a request to stop."""
-        if not (self.handler and signal.getsignal(signal.SIGTERM) is self.handler
-                and hasattr(signal, "pthread_kill")):
+        if not self.can_interrupt():
             return False
         self.action = action
         signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGTERM)
@@ -41,6 +44,9 @@ class GreenletInterrupter(Interrupter):
     def __init__(self, gevent: Any) -> None:
         self.current, self.greenlet = gevent.getcurrent, gevent.getcurrent()
         self.loop = gevent.get_hub().loop
+
+    def can_interrupt(self) -> bool:
+        return True
 
     def interrupt(self, action: Callable[[], object]) -> bool:
         def in_hub() -> None:

@@ -44,8 +44,8 @@ class StepDown:
     def send(self) -> None:
         self.interrupter.from_handler(self.interrupt)
 
-    def send_again(self) -> bool:
-        return self.interrupter.interrupt(self.interrupt)
+    def send_again(self) -> None:
+        self.interrupter.interrupt(self.interrupt)
 
     def interrupt(self) -> None:
         if self.kind and not self.ended:
@@ -77,12 +77,14 @@ class StepDown:
         """Interrupts work again that has dropped the exception and goes on."""
         while not self.ended:
             is_late = self.kind and now() >= self.sent_at + LINGER
-            if is_late and self.is_dropped():
+            can_send = runtime.awaits or self.interrupter.can_interrupt()
+            if is_late and can_send and self.is_dropped() and not self.ended:
+                # First, because the process may exit as soon as the work is interrupted.
+                warn("%s goes on after a signal, so it is interrupted again; let its work pass"
+                     " the exception on, and clean up in a finally block", self.what)
                 with self.ending:
-                    has_sent = not self.ended and self.send_again()
-                if has_sent:
-                    warn("%s goes on after a signal, so it is interrupted again; let its work pass"
-                         " the exception on, and clean up in a finally block", self.what)
+                    if not self.ended:
+                        self.send_again()
             await runtime.sleep(LINGER if is_late else 1, self.sleepers, lambda: self.ended)
 
 
@@ -100,9 +102,8 @@ class AsyncStepDown(StepDown):
     def send(self) -> None:
         self.task.get_loop().call_soon_threadsafe(self.interrupt)
 
-    def send_again(self) -> bool:
+    def send_again(self) -> None:
         self.send()
-        return True
 
     def interrupt(self) -> None:
         if not self.ended:
