@@ -172,12 +172,13 @@ def test_a_lease_keeps_what_is_left_of_it(old):
     old.execute(SUPERUSER, "UPDATE fence_internal.lease SET length_ms = 900")
     old.execute(APP, f"SELECT fence_renew('orders', 'o-1', 7, '{A}', 100)")
     wait_until(lambda: old.ask(APP, "SELECT count(*) FROM fence_leases") == 0)
-    old.execute(APP, f"SELECT fence_renew('orders', 'leased', 8, '{A}', 3000)")
-    began = time.monotonic()
+    old.execute(APP, f"SELECT fence_renew('orders', 'leased', 8, '{A}', 600000)")
+    left = "SELECT remaining_ms FROM fence_leases WHERE key = 'leased'"
+    began, before = time.monotonic(), old.ask(APP, left)
     move(old)
+    assert 0 < before - old.ask(APP, left) < (time.monotonic() - began) * 1000 + 100
     assert old.ask(APP, acquire("o-1"))["epoch"] == "8"
-    assert old.ask(APP, "SELECT fence_acquire('orders', 'leased', 0, 30000)")["epoch"] == "9"
-    assert time.monotonic() - began > 2.9
+    assert old.ask(APP, "SELECT try_fence_acquire('orders', 'leased', 0)")["owned"] is False
 
 
 @pytest.mark.expects_in_log("wal_level.* is insufficient")
