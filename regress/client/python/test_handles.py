@@ -98,7 +98,8 @@ async def test_stop_ends_a_leaders_work_before_the_release(open_session, place, 
 @on_both_runtimes
 @pytest.mark.parametrize("kind", ["leader", "every"])
 @in_loop
-async def test_a_handle_logs_each_error_and_retries(open_session, awaits, caplog, kind):
+async def test_a_handle_logs_each_error_and_retries(open_session, awaits, caplog, kind,
+                                                    monkeypatch):
     def fail(*_):
         if errors:
             raise errors.pop()
@@ -107,7 +108,9 @@ async def test_a_handle_logs_each_error_and_retries(open_session, awaits, caplog
     errors = [KeyError("first"), fencedb.Refused("second"),
               (asyncio.CancelledError if awaits else SystemExit)("third")]
     succeeded, period = [], [FOR_EVER] * (kind == "every")
-    async with open_session(lease=2) as session:
+    # Short pauses without a short lease, after whose loss an error would only be a warning.
+    monkeypatch.setattr(fencedb._lead, "fleet_interval", lambda lease: 0.05)
+    async with open_session(lease=300) as session:
         async with inside(getattr(session, kind)("app", "a", *period, as_work(fail, awaits))):
             await until(lambda: succeeded)
     logged = str([one.getMessage() for one in caplog.records if one.levelname == "ERROR"])
@@ -157,13 +160,18 @@ async def test_stuck_work_is_logged_each_lease_until_it_ends(open_session, datab
 @in_loop
 async def test_each_tick_runs_once_and_a_long_run_skips_some(open_session, database, awaits,
                                                              caplog):
+    def wanted_tick(job):
+        ownership = job._background.ownership
+        return ownership.job.calls.tick if ownership else 0
+
     ticks, freed = [], threading.Event()
     work = as_work(lambda _, tick: ticks.append(tick), awaits, freed)
     began = int(time.time())
     async with open_session() as one, open_session() as other:
-        for session in one, other:
-            session.every("app", "a", "1s", work).start()
+        jobs = [session.every("app", "a", "1s", work).start() for session in (one, other)]
         await until(lambda: caplog.text.count("has outlasted its period") >= 2)
+        # A period ends later for the waiting session if its reading of the clock was delayed.
+        await until(lambda: max(map(wanted_tick, jobs)) >= ticks[0] + 2)
         assert len(ticks) == 1
         freed.set()
         await until(lambda: len(ticks) >= 3)

@@ -127,7 +127,10 @@ say(owner.epoch, owner.loss)""")
 
 def test_ctrl_c_ends_a_wait_and_leaves_the_line(run, database):
     database.rows("SELECT fence_acquire('bank', '7', 60000)")
-    program = run("fencedb.Session(connect, label='waiter').acquire('bank', 7)")
+    program = run("""
+if psycopg.pq.__impl__ == "python":
+    del psycopg.pq.PGresult.__del__  # it runs in each poll, and would drop a KeyboardInterrupt
+fencedb.Session(connect, label="waiter").acquire("bank", 7)""")
 
     def waits():
         return database.rows("SELECT 1 FROM fence_candidates WHERE label = 'waiter'")
