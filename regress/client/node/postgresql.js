@@ -54,10 +54,15 @@ test("a successor's eviction is reported as the refusal", async (t) => {
 });
 
 test('lost requests and replies', async (t) => {
-  const { connect, order, port } = await proxy(t);
+  const { connect, order } = await proxy(t);
 
   await t.test("an append that the driver's query_timeout gave up is resent", async (t) => {
-    const owner = await own(t, {}, () => new Client({ port, query_timeout: 500 }));
+    const opened = [], owner = await own(t, {}, () => {
+      opened.push(connect());
+      return opened.at(-1);
+    });
+    // Not for the campaign or the resent append, because a new connection's first call is slow.
+    for (const db of opened) db.connectionParameters.query_timeout = 500;
     await order('hold fenced_append');
     assert.equal(await owner.append('x'), 1n);
     await order('free');
@@ -146,7 +151,8 @@ test("a pooler's refusal of a login ends a wait at once", async (t) => {
 });
 
 test('a pool that is too small for a session is named as the cause', async (t) => {
-  const pool = new Pool({ max: 2 }), mine = new Session(() => pool.connect(), { lease: 3000 });
+  // A renewal that missed its deadline would free a client. Connecting still has only 5 s.
+  const pool = new Pool({ max: 2 }), mine = new Session(() => pool.connect(), { lease: '12s' });
   t.after(() => mine.close().then(() => pool.end()));
   await assert.rejects(mine.acquire('app', newKey(), (owner) => owner.transaction(() => {})),
     /the pool may be full/);

@@ -36,6 +36,8 @@ test('owners that assert or append outlast one that only makes other calls', asy
     },
     ...pool ? [(owner) => owner.wrap(pool).query('SELECT 1')] : [],
   ];
+  // Each connection's first call is slow, and together they could outlast maxStall.
+  for (const kind of kinds) await mine.acquire('app', newKey(), kind);
   const owners = await Promise.all(kinds.map(() => mine.acquire('app', newKey())));
   const stalling = await own(t, options);
   while (!stalling.loss) {

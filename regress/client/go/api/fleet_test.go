@@ -116,7 +116,7 @@ func TestFleetWritesWithTheWorksContextWhileItDrains(t *testing.T) {
 	t.Parallel()
 	signalled, signal := context.WithCancel(ctx)
 	defer signal()
-	m := open(t, brisk).alone(signalled)
+	m := open(t).alone(signalled)
 	limited, cancel := context.WithTimeout(m.work, never)
 	defer cancel()
 	cancelled, cancel := context.WithCancel(m.work)
@@ -161,7 +161,7 @@ func TestFleetTakesTheDeadlineOfItsContextForAStop(t *testing.T) {
 	t.Parallel()
 	distant, cancel := context.WithTimeout(ctx, never)
 	defer cancel()
-	m := open(t, brisk).alone(distant)
+	m := open(t).alone(distant)
 	m.is(m.shard.Transact(m.work, func(ctx context.Context, _ *sql.Tx) error {
 		_, hasDeadline := ctx.Deadline()
 		m.equal(hasDeadline, false)
@@ -173,7 +173,7 @@ func TestFleetReleasesApartFromAnAssertedTransaction(t *testing.T) {
 	if t.Parallel(); sqlite {
 		t.Skip("an open transaction keeps every release out")
 	}
-	m := open(t, brisk).alone(ctx)
+	m := open(t).alone(ctx)
 	tx := m.begin()
 	defer tx.Rollback()
 	m.is(m.shard.Assert(ctx, tx), nil)
@@ -211,7 +211,7 @@ func TestFleetLogsAPanicButNoStop(t *testing.T) {
 
 func TestFleetForgetsAReleasedKey(t *testing.T) {
 	t.Parallel()
-	m := open(t, brisk).alone(ctx)
+	m := open(t).alone(ctx)
 	_, err := m.shard.Open(ctx, m.key, "k")
 	m.says(err, "for the fleet only")
 	actor, err := m.shard.Open(ctx, "actors", m.key)
@@ -245,7 +245,7 @@ func TestFleetLetsAWriteInsideATransactionShareItsTurn(t *testing.T) {
 	if t.Parallel(); sqlite {
 		t.Skip("SQLite has one writer")
 	}
-	s := open(t, brisk)
+	s := open(t)
 	s.db.SetMaxOpenConns(3)
 	m := s.alone(ctx)
 	m.is(m.shard.Transact(ctx, func(ctx context.Context, _ *sql.Tx) error {
@@ -279,7 +279,7 @@ func TestFleetLetsOneWriteAtATimeReachSQLite(t *testing.T) {
 	if t.Parallel(); !sqlite {
 		t.Skip("PostgreSQL's locks have a queue")
 	}
-	m := open(t, brisk).alone(ctx)
+	m := open(t).alone(ctx)
 	ended := make(chan error, 16)
 	m.is(m.shard.Transact(ctx, func(context.Context, *sql.Tx) error {
 		for i := 0; i < cap(ended); i++ {
@@ -299,7 +299,7 @@ func TestFleetLetsOneWriteAtATimeReachSQLite(t *testing.T) {
 
 func TestFleetOpensAKeyThatIsStillLeasedForAMoment(t *testing.T) {
 	t.Parallel()
-	m := open(t, brisk).alone(ctx)
+	m := open(t).alone(ctx)
 	m.is(m.db.QueryRow("SELECT "+schema+"fence_acquire('actors', CAST($1 AS text), 300)",
 		m.key).Scan(new(any)), nil)
 	actor, err := m.shard.Open(ctx, "actors", m.key)
@@ -311,7 +311,7 @@ func TestFleetWritesOnTwoConnectionsOfAPoolWithoutALimit(t *testing.T) {
 	if t.Parallel(); sqlite {
 		t.Skip("SQLite has one writer")
 	}
-	m := open(t, brisk).alone(ctx)
+	m := open(t).alone(ctx)
 	var inside atomic.Int32
 	proceed, ended := make(chan struct{}), make(chan error, 8)
 	for i := 0; i < cap(ended); i++ {

@@ -28,7 +28,7 @@ func (s scene) isDone(tick int64) {
 
 func TestTheContextsEndAfterATransactionThatOutlastsTheJob(t *testing.T) {
 	t.Parallel()
-	s := open(t, fencedb.WithLease(2*time.Second))
+	s := open(t, brisk) // the contexts end a lease after the job
 	var outer *sql.Tx
 	var contexts []context.Context
 	s.is(s.once(1, func(ctx context.Context, owner *fencedb.Owner) (err error) {
