@@ -106,6 +106,12 @@ class Actor:
     def terms(self):
         return [int(epoch) for epoch in re.findall(r"^leading \S+ (\d+)\n", self.said(), re.M)]
 
+    def warm_up(self):
+        """A login and the first calls of two backends can outlast a SHORT lease. This spends that
+        time on another key, which it may lose, and stores no row of `work`."""
+        assert self.ask("job warm-up 1 - - own[ insert:o fail ]") in ("other", "refused")
+        return self
+
     def lead(self, words):
         """Returns the order once its first term has begun."""
         order = self.send(f"lead {words}")

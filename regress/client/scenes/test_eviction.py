@@ -54,7 +54,7 @@ def jobs_left(stage):
 def freeze_in_jobs(stage, role, *keys):
     """Returns the process of each key's transaction."""
     add_jobs(stage, *keys)
-    a = stage.actor("a", SHORT, user=role)
+    a = stage.actor("a", SHORT, user=role).warm_up()
     for key in keys:
         assert a.ask(f"acquire {key} 0") == "1"
         a.send(f"write {key} job pause").paused()

@@ -32,7 +32,9 @@ def test_a_tick_that_is_done_is_skipped_while_the_key_is_held(stage):
 @ON_POSTGRESQL
 @minimal
 def test_losers_wait_and_repeat_only_a_run_that_crashed(stage):
-    a, b, c = stage.actor("a", SHORT), stage.actor("b"), stage.actor("c")
+    a, b, c = stage.actor("a", SHORT), stage.actor("b", 60000), stage.actor("c", 60000)
+    for actor in a, b, c:
+        actor.warm_up()
     a.send("once k 1 0 pause").paused()
     second = b.send("once k 1 - pause")
     wait_until(lambda: stage.line() == ["a", "b"])

@@ -144,10 +144,12 @@ def test_a_member_that_joins_in_an_outage(stage):
     fleet.alone()
     port, order = stage.proxy()
     order("refuse 57P03 the database system is starting up")
-    warming, leaving = (fleet.join(label, warmup=2000, port=port, late=True) for label in "bc")
+    leaving = fleet.join("c", warmup=2000, port=port, late=True)
     misfit = Fleet(stage, 3).join("d", port=port, late=True)
     waiting = misfit.send("wait")
     assert leaving.ask("leave") == "ok"
+    # It starts last, because it would log the outage again after 10 s.
+    warming = fleet.join("b", warmup=2000, port=port, late=True)
     holds_for(2, lambda: not waiting.reply() and not held_by(warming))
     assert warming.said().count("starting up") == 1
     began = stage.one("SELECT clock_timestamp()")

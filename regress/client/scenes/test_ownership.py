@@ -50,7 +50,7 @@ def test_a_paused_owner_is_replaced_and_writes_nothing(stage):
 @ON_POSTGRESQL
 @minimal
 def test_an_owner_paused_in_its_transaction_blocks_nobody_and_is_refused(stage):
-    a, b = stage.actor("a", SHORT), stage.actor("b")
+    a, b = stage.actor("a", SHORT).warm_up(), stage.actor("b", 60000)
     assert a.ask("acquire k 0") == "1"
     late = a.send("write k late pause").paused()
     a.program.freeze()

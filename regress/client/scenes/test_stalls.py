@@ -164,7 +164,7 @@ def test_the_end_of_max_hold_cancels_a_statement_too(stage):
                          " granted AND database = (SELECT oid FROM pg_database"
                          " WHERE datname = current_database())")
 
-    a = stage.actor(lease=SHORT)
+    a = stage.actor(lease=SHORT).warm_up()
     stage.database.rows("BEGIN; LOCK work")
     assert a.ask("acquire k 0 500") == "1"
     write = a.send("write k late")
