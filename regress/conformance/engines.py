@@ -235,6 +235,7 @@ class Postgresql:
         server = Server.attach(os.environ["PGHOST"])
         with new_database(server, self.installs) as database, \
                 server.connect(dbname=database, options="-c search_path=public,fence") as connection:
+            connection.execute("SET fence.recall_grace = 60000")  # see Sqlite.session
             yield PostgresqlSession(connection)
 
 

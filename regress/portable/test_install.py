@@ -6,6 +6,7 @@ import psycopg
 import pytest
 import release
 from commands import make_variable
+from copies import outcome
 from portable.sample import (AUDITOR, RELEASES, SUPERUSER, Database, acquire, append, assert_fenced,
                              claim, fence_objects, new_database, writers_at_work)
 from release import A, B
@@ -204,14 +205,16 @@ def test_several_upgrade_at_once_and_writers_notice_nothing(old):
 
 @pytest.mark.expects_in_log("fence terminated process")
 def test_a_call_in_progress_ends_with_the_new_functions(old):
-    with old.connect(APP) as paused, old.connect(INSTALLER) as upgrade:
+    with old.connect(APP) as paused, old.connect(INSTALLER) as upgrade, \
+            old.connect(APP) as successor, old.connect(SUPERUSER) as observer:
         upgrade.execute("SELECT fence_config('evict_after', 3000)")
         upgrade.execute("BEGIN;" + old.server.script.read_text())
         paused.execute("BEGIN;" + append("o-1", 7, A, 13))
-        old.execute(APP, claim("o-1", 8, B))
-        evicting = Background(old.ask, APP, f"SELECT fence_evict('orders', 'o-1', 8, '{B}')")
-        wait_until(lambda: old.server.sql("SELECT 1 FROM pg_stat_activity"
-                                          " WHERE wait_event = 'PgSleep'"))
+        successor.execute(claim("o-1", 8, B))
+        paused.execute("SELECT")  # its 3 s begin after the successor's slow first call
+        evicting = Background(outcome, successor, f"SELECT fence_evict('orders', 'o-1', 8, '{B}')")
+        wait_until(lambda: outcome(observer, "SELECT count(*) FROM pg_stat_activity"
+                                             " WHERE wait_event = 'PgSleep'"))
         upgrade.execute("COMMIT")
         assert evicting.get() == 1
         paused.close()

@@ -127,12 +127,16 @@ def test_a_call_does_not_grow_with_the_tables(server, when_empty, with_one_key):
             assert installer.execute(COPY.format(*growth, MANY)).rowcount == MANY
         assert installer.execute("SELECT pg_relation_size('fence_internal.assertion') / 8192"
                                  ).fetchone()[0] > 100
+        # An idle session reports its pages up to 10 s late, which would be during a measurement.
+        pages(installer)
+        pages(other)
         # A view is planned as part of the caller's statement. So, as on any table, statistics of
         # a small table can make it scan the large one until the next ANALYZE.
         stale = VIEWS if when_empty or with_one_key else ()
         found = {"old plans": grown(measure(old, numbers, warm_up=0), stale),
                  "new plans": grown(measure(other, numbers), VIEWS if with_one_key else ())}
         installer.execute("ANALYZE")
+        pages(installer)
         found["new statistics"] = grown(measure(old, numbers))
         assert not any(found.values()), str(found)
 

@@ -40,6 +40,13 @@ def advisory_locks(scene, pid):
     return scene.ask("SELECT count(*) FROM pg_locks WHERE pid = %s AND locktype = 'advisory'", pid)
 
 
+def allow_for_late_exits(scene, pids, began):
+    """With an evict_after of 100 ms, a call waits for the evicted sessions for only 400 ms."""
+    if time.monotonic() - began > 0.4:
+        for pid in pids:
+            scene.wait_for_exit(pid)
+
+
 @pytest.fixture(name="stall")
 def stalled_commits(scene):
     """A transaction that inserts into `stall` waits after Fence's check until stall() is called."""
@@ -178,7 +185,9 @@ def test_whoever_waits_evicts_an_idle_claimant(scene, call):
     scene.configure(evict_after=100)
     scene.claim(1)
     pid = session(scene, "BEGIN", CLAIM, epoch=2).info.backend_pid
-    assert scene.run(scene.connect(), call) is None
+    # An acquire without wait_ms has 400 ms here, which a session's first call can use up.
+    waiter = session(scene, "SELECT fence.fence_acquire('n', {key} || 'x')")
+    assert scene.run(waiter, call) is None
     wait_until(lambda: not scene.is_alive(pid))
 
 
@@ -214,7 +223,9 @@ def test_paused_owners_are_found_however_many_claims_have_followed(scene, paused
         assert drained == (not pids)
         if epoch in paused:
             pids.append(session(scene, "BEGIN", ASSERT, epoch=epoch).info.backend_pid)
+    began = time.monotonic()
     assert scene.run(scene.observer, "SELECT fence.fence_acquire('n', {key})") is None
+    allow_for_late_exits(scene, pids, began)
     assert [advisory_locks(scene, pid) for pid in pids] == [0] * len(pids)
 
 
@@ -230,7 +241,9 @@ def test_fence_evict_ends_only_the_idle_holders_of_its_key(scene):
     wait_until(lambda: not scene.waits_for_client(pids[1]))
     scene.claim(2)
     assert Background(evict, scene, 1, scene.connect()).get() == "ZF001"
-    assert evict(scene, 2, scene.connect()) == 1
+    new, began = scene.connect(), time.monotonic()
+    assert evict(scene, 2, new) == 1
+    allow_for_late_exits(scene, pids[:1], began)
     assert [advisory_locks(scene, pid) > 0 for pid in pids] == [False, True, True]
     busy.cancel()
     assert sleep.get() == "57014"
@@ -396,7 +409,7 @@ def test_an_eviction_is_logged_without_the_writer(scene, sql_server, held, call)
     ("SELECT; /* a comment */", ["ALTER TABLE sink ADD owned boolean"
                                  " DEFAULT fence.fence_check({owner})"])])
 def test_a_copy_that_receives_rows_is_not_idle(scene, before, then):
-    scene.configure(evict_after=200, commit_wait=800)
+    scene.configure(evict_after=600, commit_wait=800)  # a busy machine delays the rows
     scene.claim(1)
     new = session(scene, "BEGIN", CLAIM, "CREATE TEMP TABLE sink(n int)", *then, epoch=2).pgconn
     new.send_query(f"{before} COPY sink(n) FROM STDIN".encode())

@@ -112,6 +112,7 @@ class Round:
         self.is_owned = False  # as committed
         self.blocks = {}
         self.pending = None  # (session, call) of the blocked statement
+        self.sent_at = {}  # a session: a time before either side got its latest statement
         self.line_since = None
         self.transcript = []
         self.coverage = collections.Counter()
@@ -165,6 +166,7 @@ class Round:
         extension, edition = self.sides
         for side in self.sides if call in MAY_EVICT or self.pending else ():
             side.wait_until_due(besides=name)
+        self.sent_at[name] = time.monotonic()
         for side, writer, steps in zip(self.sides, who[1], self.steps):
             side.send(name, self.sql(call, who[0], writer, level, steps))
         self.transcript.append(f"{name}: {self.sql(call, who[0], who[1][0], level, self.steps[0])}")
@@ -207,7 +209,7 @@ class Round:
         self.coverage[call, re.sub(r'"(epoch|position)": \S+ ', "", ours)] += 1
         block = self.blocks.get(name)
         if '"position"' in ours:
-            self.line_since = self.line_since or time.monotonic()
+            self.line_since = self.line_since or self.sent_at[name]
         if ours != theirs and self.is_documented(block, ours, theirs):
             if call == "COMMIT" and "COMMIT" in (ours, theirs):
                 # The SQL edition must not commit what the extension has refused for its ownership.

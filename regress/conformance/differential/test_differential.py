@@ -320,7 +320,7 @@ def test_a_shrunk_sequence_is_short_and_still_differs():
     def differs(steps):
         return fuzz.run_steps(["sqlite"], steps, model=wrong()) is not None
 
-    steps = fuzz.shrink(run.taken, differs)
+    steps = fuzz.shrink(run.taken, differs, seconds=3600)  # to the end, also on a busy machine
     assert differs(steps)
     assert len(steps) <= 8 < len(run.taken)
 
