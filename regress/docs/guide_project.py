@@ -18,6 +18,7 @@ PROJECTS = Path(__file__).with_name("projects")
 CHORES = """CREATE TABLE sweep(replica int, tick bigint);
             CREATE TABLE relay(replica int)"""
 NUMBERS = itertools.count(1)
+START_UP = 4 * LONGEST  # seconds for a wait that includes the start of a framework
 
 
 def blocks(guide, language):
@@ -73,13 +74,14 @@ class Project(contextlib.ExitStack):
 
     def run(self, *command, status=0, **options):
         program = self.start(*command, **options)
-        assert program.process.wait(2 * LONGEST) == status
+        assert program.process.wait(START_UP) == status
         return program.said()
 
     def serve(self, *command):
         """Returns the server, and a function that returns the status of a request."""
         server = self.start(*command)
-        address = wait_until(lambda: re.search(r"running on http://(\S+) ", server.said()))[1]
+        address = wait_until(lambda: re.search(r"running on http://(\S+) ", server.said()),
+                             START_UP)[1]
 
         def post(path):
             with contextlib.closing(HTTPConnection(address, timeout=LONGEST)) as connection:
@@ -92,7 +94,7 @@ class Project(contextlib.ExitStack):
 
     def wait_for_quote(self):
         """Returns the ID of a further process that has called `quote`."""
-        pipe = wait_until(lambda: set(self.folder.glob("quote.*")) - self.quotes).pop()
+        pipe = wait_until(lambda: set(self.folder.glob("quote.*")) - self.quotes, START_UP).pop()
         self.quotes.add(pipe)
         return int(pipe.suffix[1:])
 

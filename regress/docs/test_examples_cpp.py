@@ -33,10 +33,15 @@ def freeze_harmlessly(url):
 
 
 def test_jobs_of_a_frozen_worker_are_finished_once(example, freeze, database):
+    def freeze_within_a_job():
+        """After a job's last step, it may have no write left that could be refused."""
+        freeze(first)
+        return first.said().endswith(("reserve\n", "charge\n")) or first.thaw()
+
     worker = example("worker")
     first = worker("first")
     first.wait_until_it_says("order-2: reserve")
-    freeze(first)
+    wait_until(freeze_within_a_job)
     second = worker("second")
     assert second.process.wait(LONGEST) == 0
     first.thaw()

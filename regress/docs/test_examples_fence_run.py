@@ -98,7 +98,8 @@ def test_a_leader_that_hangs_hands_over(db, lead):
     with db.transaction():
         db.execute("LOCK tick")
         hung = lead("hung", seconds=3)
-        epoch_of(hung)
+        # The stall's clock starts before Ruby does, which on a busy machine may never get to print.
+        wait_until(lambda: re.search("leading at epoch|stalled", hung.said()))
         successor = lead("successor")
         assert hung.process.wait(LONGEST) == 3
     assert "stalled" in hung.said()

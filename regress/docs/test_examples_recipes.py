@@ -14,6 +14,7 @@ import psycopg
 import pytest
 import transcript
 import variant
+from docs.guide_project import START_UP
 from docs.sweeping import check_sweep
 from go_programs import application
 from node_modules import node_path
@@ -66,7 +67,7 @@ def runner(page_server, start, fence, built):
 
 def finish(program, status=0):
     """Returns its last line. It ignores what the client logs, which may come at any time."""
-    assert program.process.wait(LONGEST) == status
+    assert program.process.wait(START_UP) == status
     return "".join([line for line in program.said().splitlines() if not LOGGED.search(line)][-1:])
 
 
@@ -99,7 +100,7 @@ def test_langgraph(db, run, fence, language):
 
     def ask(message):
         agent = run(f"langgraph/agent.{language}", "trip", message, takes_orders=True)
-        agent.wait_until_it_says("Type the answer:")
+        wait_until(lambda: "Type the answer:" in agent.said(), START_UP)
         return agent
 
     def answer(agent, text, status=0):

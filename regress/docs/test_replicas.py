@@ -4,7 +4,7 @@ Their tables are protected, so each row also shows that the hook has asserted th
 import signal
 
 import pytest
-from docs.guide_project import CHORES, Project, signal_group
+from docs.guide_project import CHORES, START_UP, Project, signal_group
 from docs.node_project import NODE_GUIDES, NodeProject
 from pgserver import USER
 from program import LONGEST, wait_until
@@ -43,12 +43,12 @@ def start_replica(project, lease="1h"):
 def wait_for_work(project, replica):
     for table in "relay", "sweep":
         wait_until(lambda: project.rows(f"SELECT FROM {table} WHERE replica = %s",
-                                        replica.process.pid))
+                                        replica.process.pid), START_UP)
 
 
 def wait_for_two_candidates(project):
     wait_until(lambda: len(project.rows(
-        "SELECT FROM fence.fence_candidates WHERE key = 'relay'")) == 2)
+        "SELECT FROM fence.fence_candidates WHERE key = 'relay'")) == 2, START_UP)
 
 
 def ticks(project):

@@ -133,8 +133,9 @@ def test_sql_edition(managed_server, driver, start):
                       " to_regnamespace('fence')) AS report",
             "CLAIM": f"SELECT fence.oplog_metadata_upsert({owner})",
             "APPEND": f"SELECT fence.fenced_append_text({owner}, 1, ?), pg_advisory_xact_lock(1)"})
+        # Before it blocks, it may start a JVM, compile its source, and install twice.
         wait_until(lambda: program.process.poll() is not None
-                   or database.rows("SELECT pid FROM pg_locks WHERE NOT granted"))
+                   or database.rows("SELECT pid FROM pg_locks WHERE NOT granted"), 4 * LONGEST)
         database.rows("SELECT oplog_metadata_upsert('late', 'k', 2, ?)", new_writer())
         database.rows("SELECT pg_advisory_unlock(1)")
         assert program.process.wait(LONGEST) == 0
@@ -208,10 +209,10 @@ def test_the_java_leader(tcp_server, start, tmp_path):
         return server.sql("SELECT string_agg(term::text, '' ORDER BY id) FROM run")
 
     first = scheduler("first", 3000)
-    wait_until(terms)
+    wait_until(terms, 4 * LONGEST)  # a JVM is slow to start
     first.freeze()
     second = scheduler("second", 600000)
-    wait_until(lambda: "2" in terms())
+    wait_until(lambda: "2" in terms(), 4 * LONGEST)
     first.thaw()
     first.wait_until_it_says("campaigns again")
     second.process.terminate()
