@@ -1,4 +1,5 @@
 """Fixtures and plugins for every suite."""
+import gc
 import os
 import shutil
 import subprocess
@@ -19,6 +20,11 @@ os.environ["PYTHONPATH"] = f"{TOP}/regress:{TOP}/regress/support:{TOP}/scripts"
 # A make that a test starts must not join the one that started the tests.
 for name in ("MAKEFLAGS", "MFLAGS", "MAKEOVERRIDES", "MAKELEVEL"):
     os.environ.pop(name, None)
+
+
+def pytest_collection_finish():
+    """A garbage collection that visits all the tests would pause the renewals of this process."""
+    gc.freeze()
 
 
 def has_room_for_servers(folder):

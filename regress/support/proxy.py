@@ -125,7 +125,7 @@ class Proxy:
             for fate, text in self.orders:
                 if text in request:
                     self.orders.remove((fate, text))
-                    link.answered.clear()
+                    link.answered = threading.Event()
                     link.freed.clear()
                     self.held += [link] if fate in ("hold", "hold-answer") else []
                     return fate
@@ -170,8 +170,9 @@ class Proxy:
             with self.lock:
                 held, self.held = self.held, []
             for link in reversed(held):
+                answered = link.answered  # the link's next request may be held too
                 link.freed.set()
-                link.answered.wait(30)
+                answered.wait(30)
         with self.lock:
             if order in ("silence", "cut"):
                 for link in self.links:
