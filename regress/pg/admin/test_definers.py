@@ -197,6 +197,7 @@ def test_no_function_runs_a_users_code_as_another_role(fence, version):
     fence.set_traps()
     if version:
         fence.upgrade()
+        fence.run(fence.installer, "GRANT EXECUTE ON FUNCTION fence.fence_sweep TO tenant")
     if fence.edition == "sql":
         fence.run(USER, REPLICA_TRIGGERS)
     for step in STEPS + EDITIONS[fence.edition]:
