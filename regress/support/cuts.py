@@ -40,7 +40,7 @@ SCENES_OF_ASYNCIO = ("test_stalls.py", "test_fleet_shards.py", "test_ownership.p
 MOST_UNSAMPLED, SAMPLE = 6, 3
 OLDER_RELEASE = re.compile("|".join(one.replace(".", "[._]") for one in release.VERSIONS[:-1]))
 NEVER_CUT = "conformance/test_conformance.py"
-SAME_EXTENSIONS = os.environ.get("FENCE_SAME_EXTENSIONS") == "yes"  # .ci/run decides that
+SAME_SERVERS = os.environ.get("FENCE_SAME_SERVERS") == "yes"  # .ci/run decides that
 SUITES_OF_EXTENSIONS = [f"regress/{suite}/*" for suite in ("core", "matrix", "pg", "sqlite")]
 
 
@@ -71,6 +71,11 @@ def tests_only_extensions(path: str) -> bool:
     return matches(path, SUITES_OF_EXTENSIONS) and not re.search(
         r'edition|SQL_EDITION|NOT_ON_SQLITE|sql_server|"sql"|fencedb|client/|node_modules',
         (TOP / path).read_text())
+
+
+def tests_only_the_sql_edition(path: str) -> bool:
+    return path.startswith("regress/portable/") and not re.search(
+        r"fencedb|client/|node_modules|manual|transcript|docs/", (TOP / path).read_text())
 
 
 def repeats_a_scene(item: pytest.Item) -> bool:
@@ -124,11 +129,15 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
                  if tests_unchanged_code(str(path.relative_to(TOP)), changed)}
     cut = {item.nodeid for item in slow if item.path in unchanged or repeats_a_scene(item)}
     cut |= {item.nodeid for item in items if item.get_closest_marker("repeats")}
-    if SAME_EXTENSIONS:
+    if SAME_SERVERS:
         same = {path for path in {item.path for item in slow}
                 if tests_only_extensions(str(path.relative_to(TOP)))}
         cut |= {item.nodeid for item in slow
                 if item.path in same and not item.get_closest_marker("sql_edition")}
+        same = {path for path in {item.path for item in slow}
+                if tests_only_the_sql_edition(str(path.relative_to(TOP)))}
+        cut |= {item.nodeid for item in slow if item.path in same
+                and not any(map(item.get_closest_marker, ("every_major", "majors")))}
     if head := changes.git("rev-parse", "HEAD"):
         sampled = {item.nodeid for item in slow if item.get_closest_marker("sampled")} - cut
         others = {item.nodeid for item in slow} - sampled - cut

@@ -30,6 +30,12 @@ def test_unchanged_extensions_cut_no_test_of_the_sql_edition_or_of_a_client():
     assert [one for one in names if cuts.tests_only_extensions(f"regress/{one}")] == names[:1]
 
 
+def test_an_unchanged_sql_edition_cuts_no_test_of_a_client_or_of_the_manual():
+    names = ["portable/test_move.py", "portable/test_build.py", "client/test_run.py",
+             "portable/neighbours/test_partman.py", "conformance/admin/test_sweep.py"]
+    assert [one for one in names if cuts.tests_only_the_sql_edition(f"regress/{one}")] == names[:1]
+
+
 def test_every_pattern_names_a_file():
     paths = sources.files(".py", ".cc", ".h", ".sql")
     patterns = [pattern for feature in cuts.FEATURES for pattern in feature.tests + feature.code]
