@@ -90,7 +90,7 @@ check: built  ## while you work: every feature, each client, lint; 5 min
 
 ## .ci/run: for a pull request: adds slow tests and sanitizers; 50 min
 CI_TARGETS := check check-tidy check-slow check-sanitize check-asserts check-newest-major check-newest-libraries \
-  check-oldest-frameworks
+  check-oldest-frameworks check-java
 
 ## check-SUITE: the quick and slow tests in regress/SUITE, or GROUP=long
 GROUP := quick or slow
@@ -146,6 +146,10 @@ check-oldest-frameworks: private PYTHON := $(BUILD)/oldest-frameworks/bin/python
 check-oldest-frameworks: built
 	@scripts/deps oldest-frameworks
 	@$(call pytest,frameworks) -m with_oldest $(EVERY_SUITE)
+
+check-java: built
+	@scripts/deps java
+	@$(call pytest,java) -m java $(addprefix regress/,support docs client)
 
 check-long-libraries: all-built
 	@scripts/deps newest-python && scripts/deps newest-java

@@ -24,7 +24,7 @@ jobs:
       matrix:
         # The first three make up .ci/run. Weekly and on a tag, all make up `make check-all`.
         part: >-
-          ${{ fromJSON(format('["check check-tidy check-sanitize", "check-slow",
+          ${{ fromJSON(format('["check check-tidy check-sanitize check-java", "check-slow",
           "check-asserts check-newest-major check-newest-libraries check-oldest-frameworks"{0}]',
           (github.event_name == 'schedule' || startsWith(github.ref, 'refs/tags/v')) &&
           ', "check-mutations", "check-long-tidy", "check-long-scenes", "check-ha", "check-long",

@@ -2,9 +2,13 @@
 <!-- The Java libraries whose newest releases CI tests. scripts/raise-pins raises the properties. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>fence</groupId>
+  <parent>
+    <groupId>fence</groupId>
+    <artifactId>pins</artifactId>
+    <version>0</version>
+    <relativePath>java/pins.xml</relativePath>
+  </parent>
   <artifactId>newest-libraries</artifactId>
-  <version>0</version>
   <packaging>pom</packaging>
 
   <properties>
@@ -36,30 +40,4 @@
       <version>${sqlite-jdbc.version}</version>
     </dependency>
   </dependencies>
-
-  <build>
-    <plugins>
-      <plugin>
-        <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.11.0</version>
-      </plugin>
-      <plugin>
-        <groupId>org.codehaus.mojo</groupId>
-        <artifactId>versions-maven-plugin</artifactId>
-        <!-- Later ones need a newer Maven than Debian's. -->
-        <version>2.23.0</version>
-        <configuration>
-          <generateBackupPoms>false</generateBackupPoms>
-          <ignoredVersions>(?i).*(alpha|beta|rc|-m)[.-]?\d*</ignoredVersions>
-          <properties>
-            <!-- Liquibase 5 has no open-source licence. -->
-            <property>
-              <name>liquibase.version</name>
-              <version>[4,5)</version>
-            </property>
-          </properties>
-        </configuration>
-      </plugin>
-    </plugins>
-  </build>
 </project>

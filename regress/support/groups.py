@@ -7,7 +7,7 @@ from typing import Any, Generator, Optional
 import pytest
 
 GROUPS = ("quick", "slow", "examples", "long", "release", "majors", "asserts", "newest", "model",
-          "mutations", "tidy", "threads", "fuzz", "platforms", "ha", "packages")
+          "mutations", "tidy", "threads", "fuzz", "platforms", "ha", "packages", "java")
 # Beside its group, these say on which other builds a test runs.
 BUILDS = ("every_major", "with_asserts", "with_asan", "with_newest", "with_oldest", "plain_build",
           "sql_edition")

@@ -1,0 +1,28 @@
+<?xml version="1.0" encoding="UTF-8"?>
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <parent>
+    <groupId>fencedb</groupId>
+    <artifactId>fence-parent</artifactId>
+    <version>0.6.0</version>
+  </parent>
+  <artifactId>fence-core</artifactId>
+  <name>Fence for JDBC</name>
+  <description>Leases, jobs and leaders whose late writes PostgreSQL refuses.</description>
+
+  <properties>
+    <module.name>fencedb</module.name>
+  </properties>
+
+  <build>
+    <resources>
+      <resource>
+        <directory>../../..</directory>
+        <includes>
+          <include>fence.sql</include>
+        </includes>
+        <targetPath>fencedb</targetPath>
+      </resource>
+    </resources>
+  </build>
+</project>

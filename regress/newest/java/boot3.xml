@@ -1,0 +1,44 @@
+<?xml version="1.0" encoding="UTF-8"?>
+<!-- The class path of the tests on Spring Boot 3. -->
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <parent>
+    <groupId>fence</groupId>
+    <artifactId>boot</artifactId>
+    <version>0</version>
+    <relativePath>boot.xml</relativePath>
+  </parent>
+  <artifactId>boot3</artifactId>
+  <packaging>pom</packaging>
+
+  <properties>
+    <boot.version>3.5.16</boot.version>
+    <mybatis.version>3.0.5</mybatis.version>
+    <shedlock.version>6.10.0</shedlock.version>
+  </properties>
+
+  <dependencyManagement>
+    <dependencies>
+      <dependency>
+        <groupId>org.springframework.boot</groupId>
+        <artifactId>spring-boot-dependencies</artifactId>
+        <version>${boot.version}</version>
+        <type>pom</type>
+        <scope>import</scope>
+      </dependency>
+    </dependencies>
+  </dependencyManagement>
+
+  <dependencies>
+    <dependency>
+      <groupId>net.javacrumbs.shedlock</groupId>
+      <artifactId>shedlock-spring</artifactId>
+      <version>${shedlock.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>org.mybatis.spring.boot</groupId>
+      <artifactId>mybatis-spring-boot-starter</artifactId>
+      <version>${mybatis.version}</version>
+    </dependency>
+  </dependencies>
+</project>
