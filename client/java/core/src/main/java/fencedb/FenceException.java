@@ -1,0 +1,70 @@
+package fencedb;
+
+import org.jspecify.annotations.Nullable;
+
+/** An error of Fence. If it is of no subclass, a retry is unlikely to help or may write twice. */
+public class FenceException extends RuntimeException {
+  private static final long serialVersionUID = 1;
+
+  /** The SQLSTATE. */
+  private final @Nullable String code;
+
+  FenceException(String message, @Nullable String code, @Nullable Throwable cause) {
+    super(message, cause);
+    this.code = code;
+  }
+
+  /**
+   * Returns the error's SQLSTATE. With {@code 08007}, the outcome of a commit is unknown.
+   *
+   * @return a code such as {@code ZF001}, or null if the database has reported none
+   */
+  public @Nullable String code() {
+    return code;
+  }
+
+  /** The key is lost. Stop the work, and do not retry its write. */
+  public static final class Refused extends FenceException {
+    private static final long serialVersionUID = 1;
+
+    Refused(String message, @Nullable String code, @Nullable Throwable cause) {
+      super(message, code, cause);
+    }
+  }
+
+  /** The key did not become free within the wait, so the work has not begun. */
+  public static final class Contended extends FenceException {
+    private static final long serialVersionUID = 1;
+
+    /** Whether the key waits after a failover. */
+    private final boolean failoverWait;
+
+    Contended(String message, @Nullable String code, @Nullable Throwable cause) {
+      super(message, code, cause);
+      this.failoverWait = false;
+    }
+
+    Contended(String message, boolean failoverWait) {
+      super(message, "ZF016", null);
+      this.failoverWait = failoverWait;
+    }
+
+    /**
+     * Tells the wait after a failover from a key that has another owner.
+     *
+     * @return true if no process can take the key yet, so that none may be doing the work
+     */
+    public boolean isFailoverWait() {
+      return failoverWait;
+    }
+  }
+
+  /** The database cannot be used for now, or the {@link Fence} is closed. */
+  public static final class Unavailable extends FenceException {
+    private static final long serialVersionUID = 1;
+
+    Unavailable(String message, @Nullable String code, @Nullable Throwable cause) {
+      super(message, code, cause);
+    }
+  }
+}

@@ -1,0 +1,234 @@
+package fencedb;
+
+import fencedb.FenceException.Contended;
+import fencedb.FenceException.Refused;
+import fencedb.FenceException.Unavailable;
+import fencedb.Request.Role;
+import fencedb.Request.Schedule;
+import java.time.Duration;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.concurrent.atomic.AtomicBoolean;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A key, with the options for owning it. It is immutable, so threads can share it.
+ *
+ * <p>If a thread is interrupted before it has the key, the call throws a {@link FenceException}
+ * whose cause is an {@link InterruptedException}, and the thread stays interrupted.
+ */
+public final class Key {
+  private final Fence fence;
+  private final Name name;
+  private final long waitFor;
+  private final long maxStall;
+  private final long maxHold;
+
+  Key(Fence fence, Name name, long waitFor, long maxStall, long maxHold) {
+    this.fence = fence;
+    this.name = name;
+    this.waitFor = waitFor;
+    this.maxStall = maxStall;
+    this.maxHold = maxHold;
+  }
+
+  /**
+   * Sets how long a call waits for the key. The default is zero, which makes one attempt. If the
+   * database stops answering, a positive wait ends at most 2 seconds late.
+   *
+   * @param wait the limit, or {@code ChronoUnit.FOREVER.getDuration()} for none
+   * @return a key with this option
+   * @throws IllegalArgumentException if the wait is negative
+   */
+  public Key waitFor(Duration wait) {
+    return new Key(fence, name, Timing.nanos("waitFor", wait), maxStall, maxHold);
+  }
+
+  /**
+   * Stops renewing the lease when the work shows no {@linkplain Owner#progress progress}. Without
+   * this option, work that hangs keeps its key for ever.
+   *
+   * @param limit the longest time without progress; less than one lease counts as one lease
+   * @return a key with this option
+   * @throws IllegalArgumentException if the limit is negative
+   */
+  public Key maxStall(Duration limit) {
+    long raised = Math.max(Timing.nanos("maxStall", limit), fence.session.timing.lease());
+    return new Key(fence, name, waitFor, raised, maxHold);
+  }
+
+  /**
+   * Stops renewing the lease after a time, whatever the work does. The key is then lost within a
+   * lease. By default there is no such limit.
+   *
+   * @param limit the time from getting the key
+   * @return a key with this option
+   * @throws IllegalArgumentException if the limit is not positive
+   */
+  public Key maxHold(Duration limit) {
+    return new Key(fence, name, waitFor, maxStall, positive("maxHold", limit));
+  }
+
+  /**
+   * Takes the key, runs the work on this thread, and releases the key. If this thread already owns
+   * the key, the work joins that ownership and its options.
+   *
+   * @param <E> the work's checked exception
+   * @param work what to do as the owner
+   * @throws E if the work throws it
+   * @throws Contended if the key is not free within the wait
+   * @throws Refused if the key is lost, even if the work has caught that error
+   * @throws Unavailable if the database cannot be used
+   */
+  public <E extends Throwable> void acquire(Work<E> work) throws E {
+    run(null, work);
+  }
+
+  /**
+   * Runs a job as {@link #acquire} does, unless this tick or a higher one is done. If the job
+   * throws, it stays due.
+   *
+   * @param <E> the job's checked exception
+   * @param tick identifies the run, for example by its scheduled time in Unix seconds
+   * @param work the job
+   * @return true if the job has run, and false if it was not due
+   * @throws E if the job throws it
+   * @throws Contended if the job is due, but its key is not free within the wait
+   * @throws FenceException as for {@link #acquire}, or if the job's last write was rolled back
+   */
+  public <E extends Throwable> boolean once(long tick, Work<E> work) throws E {
+    return run(new Schedule(tick, null), work);
+  }
+
+  /**
+   * Runs a job as {@link #once(long, Work)} does, unless a successful run has started too recently.
+   *
+   * @param <E> the job's checked exception
+   * @param minInterval the least time between the starts of two successful runs
+   * @param work the job
+   * @return true if the job has run, and false if it was not due
+   * @throws E if the job throws it
+   * @throws FenceException as for {@link #once(long, Work)}
+   * @throws IllegalArgumentException if the interval is not positive
+   */
+  public <E extends Throwable> boolean once(Duration minInterval, Work<E> work) throws E {
+    return run(every(minInterval), work);
+  }
+
+  /**
+   * Campaigns for the key on a new thread until the leader is closed, whatever {@link #waitFor} is.
+   *
+   * @param work runs at the start of each term; if it returns, the leader keeps the key
+   * @return the leader, which may not have the key yet
+   * @throws Unavailable if the {@link Fence} is closed
+   */
+  public Leader leader(Work<?> work) {
+    var request = new Request(name, Timing.FOREVER, maxStall, maxHold, null, Role.NEW_LEADER);
+    var leader = new Leader(fence, request, Objects.requireNonNull(work, "work"));
+    fence.start(leader);
+    return leader;
+  }
+
+  /**
+   * Begins a block on this thread, for a framework that locks and unlocks in separate calls. Such a
+   * block cannot tell whether its work has succeeded, so a run counts from its start, and a failed
+   * one is not repeated. Prefer {@link #acquire} and {@link #once(Duration, Work)}.
+   *
+   * @param minInterval the least time between the starts of two runs, or zero for none
+   * @return the block, which the caller must close, or nothing if a run has started too recently
+   * @throws FenceException as for {@link #acquire}
+   * @throws IllegalArgumentException if the interval is negative
+   */
+  public Optional<Entry> enter(Duration minInterval) {
+    Optional<Lease> lease = take(minInterval.isZero() ? null : every(minInterval));
+    if (lease.isPresent() && !minInterval.isZero()) {
+      try {
+        lease.get().finish("");
+      } catch (RuntimeException e) {
+        lease.get().release();
+        throw e;
+      }
+    }
+    return lease.map(taken -> new Entry(Block.enter(taken, false)));
+  }
+
+  /** A block that {@link #enter} has begun. */
+  public static final class Entry implements AutoCloseable {
+    private final Block block;
+    private final AtomicBoolean closed = new AtomicBoolean();
+
+    private Entry(Block block) {
+      this.block = block;
+    }
+
+    /**
+     * Returns the block's owner.
+     *
+     * @return the owner, which is current on the thread that has entered
+     */
+    public Owner owner() {
+      return block.owner();
+    }
+
+    /**
+     * Ends the block, and releases the key. A second call does nothing.
+     *
+     * @throws Refused if the key was lost
+     */
+    @Override
+    public void close() {
+      if (!closed.getAndSet(true)) {
+        block.exit(null);
+      }
+    }
+  }
+
+  <E extends Throwable> boolean run(@Nullable Schedule schedule, Work<E> work) throws E {
+    Objects.requireNonNull(work, "work");
+    Optional<Lease> lease = take(schedule);
+    if (lease.isEmpty()) {
+      return false;
+    }
+    runIn(Block.enter(lease.get(), schedule != null), work);
+    return true;
+  }
+
+  static <E extends Throwable> void runIn(Block block, Work<E> work) throws E {
+    try {
+      work.run(block.owner());
+    } catch (Throwable failure) {
+      block.exit(failure);
+      throw failure;
+    }
+    block.exit(null);
+  }
+
+  private Optional<Lease> take(@Nullable Schedule schedule) {
+    Session session = fence.session;
+    Lease held = Block.held(session, name);
+    if (held != null && schedule == null) {
+      return Optional.of(held);
+    }
+    long wait = held == null ? waitFor : 0; // A job must not wait for its own caller.
+    return session.waiters.acquire(
+        session, new Request(name, wait, maxStall, maxHold, schedule, Role.CALL));
+  }
+
+  private static Schedule every(Duration minInterval) {
+    return new Schedule(null, Timing.millis(positive("minInterval", minInterval)));
+  }
+
+  private static long positive(String what, Duration duration) {
+    long nanos = Timing.nanos(what, duration);
+    if (nanos == 0) {
+      throw new IllegalArgumentException(what + " must be positive");
+    }
+    return nanos;
+  }
+
+  /** Returns the namespace and the key, escaped for a log. */
+  @Override
+  public String toString() {
+    return name.toString();
+  }
+}
