@@ -1,28 +1,156 @@
 package fencedb;
 
+import fencedb.FenceException.Refused;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.Executor;
+import java.util.concurrent.atomic.AtomicBoolean;
 import org.jspecify.annotations.Nullable;
 
-/** The code that runs as the owner of a key. */
-record Block(Lease lease) {
-  static Block enter(Lease lease, boolean isJob) {
-    return new Block(lease);
+/** The code in which an owner is current, and the error that it throws. */
+final class Block {
+  /**
+   * A thread leaves its own block when that ends. A block that was carried to it stays current, so
+   * that a task which outlives the block is refused instead of unfenced.
+   */
+  private record Entry(Block block, boolean isCarried) {}
+
+  // Not inheritable, because a pool's thread would keep its first owner for ever.
+  private static final ThreadLocal<List<Entry>> ENTRIES = ThreadLocal.withInitial(List::of);
+
+  final Hold hold;
+  private final @Nullable Job job;
+  private final List<Hold> enclosing = current().stream().map(block -> block.hold).toList();
+  private final AtomicBoolean ended = new AtomicBoolean();
+  private final Owner owner = new Owner(this);
+
+  private Block(Hold hold, @Nullable Job job) {
+    this.hold = hold;
+    this.job = job;
   }
 
+  /** Makes the lease's owner current on this thread, until {@link #exit}. */
+  static Block enter(Lease lease, boolean isJob) {
+    Hold hold = Hold.enter(lease, isJob);
+    Block block = new Block(hold, isJob ? hold.job : null);
+    List<Entry> entries = new ArrayList<>(ENTRIES.get());
+    entries.add(new Entry(block, false));
+    ENTRIES.set(entries);
+    return block;
+  }
+
+  /** The lease that this thread has already, by a block or by a transaction that outlasts one. */
   static @Nullable Lease held(Session session, Name name) {
-    return null;
+    return Hold.find(session, name);
+  }
+
+  /** The current blocks, from the outermost. A key's innermost block replaces its ended ones. */
+  static List<Block> current() {
+    List<Entry> entries = ENTRIES.get();
+    if (entries.isEmpty()) {
+      return List.of();
+    }
+    List<Block> blocks = new ArrayList<>();
+    for (Entry entry : entries) {
+      if (entry.isCarried || !entry.block.isEnded()) {
+        blocks.removeIf(one -> one.isEnded() && one.lease().name.equals(entry.block.lease().name));
+        blocks.add(entry.block);
+      }
+    }
+    return blocks;
+  }
+
+  /** Calls an action with these blocks current, and no others. */
+  static <T extends @Nullable Object, E extends Throwable> T within(
+      List<Block> blocks, Fence.Call<T, E> action) throws E {
+    List<Entry> before = ENTRIES.get();
+    ENTRIES.set(blocks.stream().map(block -> new Entry(block, true)).toList());
+    try {
+      return action.call();
+    } finally {
+      ENTRIES.set(before);
+    }
+  }
+
+  static <E extends Throwable> void runWithin(List<Block> blocks, Fence.Action<E> action) throws E {
+    within(
+        blocks,
+        () -> {
+          action.run();
+          return true;
+        });
+  }
+
+  static Executor carry(Executor executor) {
+    return task -> {
+      List<Block> blocks = current();
+      executor.execute(() -> runWithin(blocks, task::run));
+    };
   }
 
   Owner owner() {
-    return new Owner(this);
+    return owner;
+  }
+
+  Lease lease() {
+    return hold.lease;
+  }
+
+  boolean isEnded() {
+    return ended.get();
+  }
+
+  /** Refuses a call of the work, without the database, if it can no longer commit. */
+  void require() throws SQLException {
+    if (isEnded()) {
+      String message =
+          "this task has outlived the block that owned "
+              + lease().name
+              + "; wait for it inside the block, or start it in Fence.unfenced";
+      throw Hold.asSql(new Refused(message, "ZF003", null));
+    }
+    hold.require();
   }
 
   void finish(Connection connection) throws SQLException {
-    throw new SQLException("no connection follows the owner");
+    if (hold.job == null) {
+      throw new IllegalStateException("finish needs a job, but " + lease().name + " has none");
+    }
+    require();
+    try {
+      hold.job.finish(connection);
+    } catch (SQLException e) {
+      throw hold.explain(e);
+    }
   }
 
+  /**
+   * Ends the block, from any thread. It throws only what must replace the work's own outcome.
+   *
+   * @param failure what the work has thrown
+   */
   void exit(@Nullable Throwable failure) {
-    lease.release();
+    if (ended.getAndSet(true)) {
+      return;
+    }
+    ENTRIES.set(
+        ENTRIES.get().stream().filter(one -> one.isCarried || !one.block.isEnded()).toList());
+    try {
+      if (failure == null && job != null && job.isFinishedByWork()) {
+        return; // the run counts, whatever has happened since
+      }
+      // A refusal in place of an unknown outcome would invite a retry that writes twice.
+      if (!(failure instanceof Error) && !Transaction.isUnknownOutcome(failure)) {
+        hold.throwLoss(failure);
+        enclosing.forEach(outer -> outer.throwLoss(failure));
+      }
+      if (failure == null && job != null) {
+        job.workEnded(hold.assertions());
+      }
+    } finally {
+      hold.exit();
+    }
   }
 }

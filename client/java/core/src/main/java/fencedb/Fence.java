@@ -7,8 +7,12 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.HashSet;
+import java.util.List;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.Set;
+import java.util.concurrent.Executor;
+import javax.sql.DataSource;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -117,5 +121,129 @@ public final class Fence implements AutoCloseable {
     } catch (UnknownHostException e) {
       return Objects.requireNonNullElse(System.getenv("HOSTNAME"), "java");
     }
+  }
+
+  /**
+   * Makes a data source fence its calls. Inside a block, each transaction asserts the current
+   * owners, and an autocommit statement gets a transaction of its own. Outside a block, calls pass
+   * unchanged.
+   *
+   * <p>A refusal is an {@link SQLException} whose cause is {@link FenceException.Refused}. A COMMIT
+   * without an answer has the SQLSTATE 08007, and may be stored. Inside a block, BEGIN, COMMIT and
+   * ROLLBACK as SQL are errors, and so is {@code unwrap} in autocommit.
+   *
+   * @param source the application's pool, which must lead to the database that has the keys
+   * @return a wrapper to use in its place. The original stays unfenced.
+   */
+  public static DataSource followOwner(DataSource source) {
+    return Hook.follow(Objects.requireNonNull(source, "source"));
+  }
+
+  /**
+   * Asserts the current owners in a transaction at once, for an ORM that may flush the block's
+   * changes after its end. The transaction then keeps their keys, and a job stays due if it rolls
+   * back. In autocommit or outside a block, this does nothing.
+   *
+   * @param connection the transaction's connection
+   * @return whether the connection comes from {@link #followOwner}. If not, nothing is asserted.
+   * @throws SQLException if the assertion is refused or fails
+   */
+  public static boolean enlist(Connection connection) throws SQLException {
+    if (!connection.isWrapperFor(Guard.class)) {
+      return false;
+    }
+    connection.unwrap(Guard.class).enlist();
+    return true;
+  }
+
+  /**
+   * Finds this thread's current owner.
+   *
+   * @return the owner of the innermost block, or nothing outside a block
+   */
+  public static Optional<Owner> current() {
+    return Block.current().stream().reduce((outer, inner) -> inner).map(Block::owner);
+  }
+
+  /**
+   * Runs an action with no current owner, as for VACUUM or to record a failure. A transaction that
+   * has already asserted a key stays fenced.
+   *
+   * @param <E> what the action throws
+   * @param action the action
+   * @throws E if the action does
+   */
+  public static <E extends Throwable> void unfenced(Action<E> action) throws E {
+    Block.runWithin(List.of(), action);
+  }
+
+  /**
+   * Like {@link #unfenced(Action)}, with a result.
+   *
+   * @param <T> the type of the result
+   * @param <E> what the action throws
+   * @param action the action
+   * @return its result
+   * @throws E if the action does
+   */
+  public static <T extends @Nullable Object, E extends Throwable> T unfenced(Call<T, E> action)
+      throws E {
+    return Block.within(List.of(), action);
+  }
+
+  /**
+   * Takes the current owners to other threads, which do not inherit them. A task's statements are
+   * refused once its block has ended, so wait for it inside the block.
+   *
+   * @param executor what runs the tasks
+   * @return an executor that runs each task with the owners of the thread that calls {@code
+   *     execute}
+   */
+  public static Executor carry(Executor executor) {
+    return Block.carry(Objects.requireNonNull(executor, "executor"));
+  }
+
+  /**
+   * Installs or upgrades the SQL edition, as a part of the connection's transaction. It is safe to
+   * repeat.
+   *
+   * @param connection a connection of a role that may create schemas, and that the application does
+   *     not use
+   * @throws SQLException if the script fails, as with ZF012 in a database that has the extension
+   */
+  public static void install(Connection connection) throws SQLException {
+    Installer.install(connection);
+  }
+
+  /**
+   * Code without a result.
+   *
+   * @param <E> what it throws
+   */
+  @FunctionalInterface
+  public interface Action<E extends Throwable> {
+    /**
+     * Runs the code.
+     *
+     * @throws E if it fails
+     */
+    void run() throws E;
+  }
+
+  /**
+   * Code with a result.
+   *
+   * @param <T> the type of the result
+   * @param <E> what it throws
+   */
+  @FunctionalInterface
+  public interface Call<T extends @Nullable Object, E extends Throwable> {
+    /**
+     * Runs the code.
+     *
+     * @return its result
+     * @throws E if it fails
+     */
+    T call() throws E;
   }
 }

@@ -1,0 +1,162 @@
+package fencedb;
+
+import fencedb.FenceException.Refused;
+import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.List;
+import org.jspecify.annotations.Nullable;
+
+/** The blocks and open transactions that use one lease. The last of them releases the key. */
+final class Hold {
+  private static final ThreadLocal<List<Hold>> OF_THREAD = ThreadLocal.withInitial(ArrayList::new);
+
+  final Lease lease;
+  final @Nullable Job job;
+  private volatile boolean wasRefused;
+
+  // Guarded by this, which nobody holds while waiting for the database.
+  private final List<Assertion> assertions = new ArrayList<>();
+  private int blocks = 1;
+  private Runnable cancelWatch = () -> {};
+
+  private Hold(Lease lease, boolean isJob) {
+    this.lease = lease;
+    job = isJob ? new Job(lease) : null;
+  }
+
+  static @Nullable Lease find(Session session, Name name) {
+    for (Hold hold : ofThread()) {
+      if (hold.lease.session == session && hold.lease.name.equals(name)) {
+        return hold.lease;
+      }
+    }
+    return null;
+  }
+
+  static Hold enter(Lease lease, boolean isJob) {
+    for (Hold hold : OF_THREAD.get()) {
+      if (hold.lease == lease) {
+        return hold.enterAgain();
+      }
+    }
+    Hold hold = new Hold(lease, isJob);
+    ofThread().add(hold);
+    return hold;
+  }
+
+  private static List<Hold> ofThread() {
+    List<Hold> holds = OF_THREAD.get();
+    holds.removeIf(Hold::isOver);
+    return holds;
+  }
+
+  /** A forgotten transaction must not keep its thread from winning the key again. */
+  private boolean isOver() {
+    boolean isLost = lease.loss() != null;
+    synchronized (this) {
+      return blocks == 0 && (assertions.isEmpty() || isLost);
+    }
+  }
+
+  private Hold enterAgain() {
+    lease.check();
+    synchronized (this) {
+      blocks++;
+    }
+    return this;
+  }
+
+  void exit() {
+    leave(() -> blocks--);
+  }
+
+  synchronized void add(Assertion assertion) {
+    assertions.add(assertion);
+  }
+
+  void remove(Assertion assertion) {
+    leave(() -> assertions.remove(assertion));
+  }
+
+  synchronized List<Assertion> assertions() {
+    return List.copyOf(assertions);
+  }
+
+  private void leave(Runnable change) {
+    synchronized (this) {
+      change.run();
+      watchIdleness(lease.session.timing.lease());
+      if (blocks > 0 || !assertions.isEmpty()) {
+        return;
+      }
+    }
+    if (job != null) {
+      job.transactionsEnded();
+    }
+    lease.release();
+    OF_THREAD.get().remove(this);
+  }
+
+  private synchronized void watchIdleness(long delay) {
+    cancelWatch.run();
+    if (blocks == 0 && !assertions.isEmpty()) {
+      cancelWatch = Threads.after(delay, () -> Threads.background(this::endIfIdle));
+    }
+  }
+
+  private void endIfIdle() {
+    synchronized (this) {
+      long idle = assertions.stream().mapToLong(one -> one.transaction.idleFor()).min().orElse(0);
+      if (blocks > 0 || idle < lease.session.timing.lease()) {
+        watchIdleness(lease.session.timing.lease() - idle);
+        return;
+      }
+    }
+    lease.lose(
+        "a transaction has been idle for a lease after its block; commit it or roll it back");
+    lease.release();
+  }
+
+  /** Once the key is known to be lost, its calls fail without the database. */
+  void require() throws SQLException {
+    Refused loss = lease.loss();
+    if (loss != null) {
+      wasRefused = true;
+      throw asSql(Errors.copy(loss));
+    }
+  }
+
+  /** The refusal, if the error of a call is one or follows from the loss. Otherwise that error. */
+  SQLException explain(SQLException error) {
+    if (error.getCause() instanceof Refused) {
+      return error;
+    }
+    Refused loss = lease.loss();
+    Refused refusal = lease.refusedBy(error);
+    if (refusal == null && Transaction.isBroken(error)) {
+      refusal = loss != null ? loss : lease.verify(); // the usual cause is an eviction
+    } else if (refusal == null && "57014".equals(error.getSQLState())) {
+      refusal = loss; // which cancels the running statement
+    }
+    if (refusal == null) {
+      return error;
+    }
+    wasRefused = true;
+    return asSql(refusal);
+  }
+
+  /** Throws a refusal that the work has swallowed, or the loss if the work has failed. */
+  void throwLoss(@Nullable Throwable failure) {
+    Refused loss = lease.loss();
+    if (loss != null && failure != null && !(failure instanceof Refused)) {
+      throw new Refused(String.valueOf(loss.getMessage()), loss.code(), failure);
+    } else if (loss != null && failure == null && wasRefused) {
+      throw Errors.copy(loss);
+    }
+  }
+
+  /** Frameworks clean up only after the exception that JDBC declares. */
+  static SQLException asSql(FenceException error) {
+    return new SQLException(error.getMessage(), error.code(), error);
+  }
+}
