@@ -3,6 +3,7 @@ import gc
 import os
 import shutil
 import subprocess
+import sys
 import zlib
 from pathlib import Path
 
@@ -25,6 +26,16 @@ for name in ("MAKEFLAGS", "MFLAGS", "MAKEOVERRIDES", "MAKELEVEL"):
 def pytest_collection_finish():
     """A garbage collection that visits all the tests would pause the renewals of this process."""
     gc.freeze()
+
+
+@pytest.fixture(autouse=True)
+def reset_python_client():
+    """A block that one test leaves open would fence the later tests of its worker, and a warning
+    that the client gives once would be missing in them."""
+    yield
+    if "fencedb._current" in sys.modules:
+        sys.modules["fencedb._current"].scopes.set(())
+        sys.modules["fencedb._logger"].told.clear()
 
 
 def has_room_for_servers(folder):
