@@ -77,8 +77,14 @@ class Guard {
       this.query(pairOf(statements, () => true), done);
       return;
     }
-    if (begin) this.query(begin.pg, (/** @type {unknown} */ error) => error && reject(error));
-    this.query(queryOf(sql, values), done);
+    const { stream } = this.client.connection;
+    stream.cork?.();  // so that a pipeline sends both in one packet
+    try {
+      if (begin) this.query(begin.pg, (/** @type {unknown} */ error) => error && reject(error));
+      this.query(queryOf(sql, values), done);
+    } finally {
+      stream.uncork?.();
+    }
   });
 
   /** Cancels the running statement, and closes the connection, where a late cancel could hit. */

@@ -237,9 +237,16 @@ test('assertOn and finish work on a hooked client', async (t) => {
 });
 
 test('an autocommit statement takes three round trips', async (t) => {
-  const { port, order } = await proxy(t), client = await hookedClient(t, { port });
-  const before = await order('trips');
-  await own(t, () => client.query(insert(1)));
-  assert.equal(await order('trips') - before, 3);
-  await client.end();
+  const { port, order } = await proxy(t);
+  for (const options of [{ port }, { port, pipeline: true }]) {
+    const client = await hookedClient(t, options), { connection } = client, { parse } = connection;
+    connection.parse = (...words) => {  // a stall, in which a BEGIN that went ahead is answered
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
+      return parse.apply(connection, words);
+    };
+    const before = await order('trips');
+    await own(t, () => client.query('SELECT 1'));
+    assert.equal(await order('trips') - before, 3);
+    await client.end();
+  }
 });
