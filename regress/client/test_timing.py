@@ -8,6 +8,7 @@ import variant
 from client.python.either import fencedb
 from commands import succeed
 from go_programs import go
+from java_programs import java_command
 from timing_vectors import BATCH, FIXED, FORMULAS, HANGING, LEASES, PAUSES, REMINDERS, WORK_PAUSES
 
 # A name, its argument if it is a function, and its value. A series begins after 0. An argument is
@@ -34,6 +35,13 @@ def printed_by_go(numbers, folder):
     lines = "".join(f"println({number})\n" for number in numbers)
     (folder / "main.go").write_text(f"{source}\nfunc main() {{\n{lines}}}")
     return list(map(int, go("run", folder / "main.go").split()))
+
+
+def printed_by_java(numbers, folder):
+    lines = "".join(f"System.out.println({number});\n" for number in numbers)
+    (folder / "Main.java").write_text(
+        f"package fencedb; class Main {{ public static void main(String[] none) {{\n{lines}}} }}")
+    return list(map(int, succeed(*java_command("fencedb.Main", folder / "Main.java")).split()))
 
 
 # Each of these returns the size of a batch, and then the milliseconds of each timer.
@@ -68,7 +76,17 @@ def cpp(timers, folder):
     return list(map(int, succeed(folder / "main").split()))
 
 
+def java(timers, folder):
+    values = [f"Timing.{name.upper()}" if ms is None else
+              f"new Timing({ms} * 1000000L).{camel(name)}()" if name in FORMULAS else
+              f"Timing.{camel(name)}({typed(ms, '{} * 1000000L')})" for name, ms in timers]
+    return printed_by_java(["Timing.RENEWAL_BATCH", *(f"Timing.millis({one})" for one in values)],
+                           folder)
+
+
 @pytest.mark.parametrize("client, lacks", [
+    pytest.param(java, {"eager_poll_pause", "eager_wait", *OF_OWN_POOL} - {"wait_overrun"},
+                 marks=pytest.mark.java),
     (python, []), (node, []), (golang, OF_OWN_POOL),
     (cpp, ["connect_pause", "hanging_connect_pause", "commit_deadline", "term_interval",
            "fleet_interval", *OF_OWN_POOL])])
@@ -91,3 +109,10 @@ def test_the_pauses_after_failed_work(tmp_path):
     in_go = printed_by_go([f"nextWorkPause({one})" for one in [0, *WORK_PAUSES[:-1]]], tmp_path)
 
     assert [in_python, in_node, in_go] == [WORK_PAUSES] * 3
+
+
+@pytest.mark.java
+def test_the_pauses_after_failed_work_in_java(tmp_path):
+    pauses = [f"new Timing(10).workPause({one})" for one in [0, *WORK_PAUSES[:-1]]]
+
+    assert printed_by_java(pauses, tmp_path) == WORK_PAUSES

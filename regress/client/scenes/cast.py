@@ -4,6 +4,7 @@ import sys
 import released_build
 import variant
 from go_programs import DEBIANS_GO, go_program, newest_program
+from java_programs import java_command
 from node_modules import node_path
 
 CLIENTS = variant.TOP / "regress/client"
@@ -15,7 +16,8 @@ ALL = set(PARTS)
 HAS = {"python": ALL, "node": ALL, "cpp": ALL - {"fleets"}, "go": ALL,
        "python_async": ALL - {"sqlite"}, "go_pq": ALL - {"sqlite"}, "go_pgx4": ALL,
        "go_pool": ALL - {"sqlite"},
-       "minimal": set()}  # Python's actor, to show that the marked scenes need no more
+       "minimal": set(),  # Python's actor, to show that the marked scenes need no more
+       "java": set()}
 OUT_OF_ROTATION = {"go_pq", "go_pgx4", "go_pool", "minimal"}
 # For `make check`, which builds neither better-sqlite3 nor Go's race detector.
 QUICK = {"python": "sqlite", "python_async": "sql", "node": "postgresql", "cpp": "postgresql",
@@ -47,6 +49,8 @@ def command_of(client, sqlite=True):
         return [go_program("actor", "actor", "build")], {"GO_DRIVER": "pgx"}
     if client == "go_pq":
         return [go_program("actor", "pq_actor", "build", "-tags=only_pq")], {"GO_DRIVER": "pq"}
+    if client == "java":
+        return java_command("fencedb.Actor", CLIENTS / "java/actor"), {}
     if client == "cpp":
         return [variant.built("regress/scene_actor")], {}
     flags = ["--async"] if client == "python_async" else []

@@ -28,20 +28,21 @@ def plays(*engines, group=pytest.mark.slow, without=(), first=None, also=()):
     """Runs a scene with every client on these engines. The engines rotate among the clients, so
     that `group` has each client once and meets every engine. The other pairs are in the group
     release. first: a mark for the pairs of cast.QUICK. also: second drivers that join the
-    rotation."""
+    rotation, or a minimal client that has this optional rule. Java has its own group for slow."""
     def decorate(scene):
         for_all = minimal.mark in getattr(scene, "pytestmark", [])
         clients = [client for client, parts in cast.HAS.items()
-                   if client not in without and (parts or for_all)]
+                   if client not in without and (parts or for_all or client in also)]
         turns, cases = itertools.count(zlib.crc32(scene.__name__.encode())), []
         for client in clients:
             own = [one for one in engines if one != "sqlite" or one in cast.HAS[client]]
             turn = next(turns)
+            usual = pytest.mark.java if (client, group.name) == ("java", "slow") else group
             for engine in own:
                 chosen = engine == own[turn % len(own)] and (
                     client in also or client not in cast.OUT_OF_ROTATION)
                 mark = (first if first and cast.QUICK.get(client) == engine else
-                        group if chosen else pytest.mark.release)
+                        usual if chosen else pytest.mark.release)
                 cases.append(pytest.param(client, engine, marks=[mark, EVICTS]))
         return pytest.mark.parametrize("client, engine", cases)(scene)
     return decorate

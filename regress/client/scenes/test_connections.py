@@ -1,4 +1,4 @@
-"""The connections of a session in Python or Node: waits that end, idle ones, and their limit."""
+"""A session's own connections: waits that end, idle ones, and their limit."""
 import re
 import time
 
@@ -11,6 +11,7 @@ from timing_vectors import FIXED
 
 OTHERS = {"cpp", *cast.GO}
 WITH_A_POOL = plays("postgresql", "sql", without=OTHERS)
+WITH_A_LIMIT_ON_WAITS = plays("postgresql", "sql", without=OTHERS, also={"java"})
 SECONDS = {name: ms / 1000 for name, ms in FIXED.items()}
 QUIET = 600000  # a lease with no renewal during a scene, and with deadlines of 30 s
 LOGIN = "in-every-login"
@@ -60,21 +61,24 @@ def deadlines_since(began):
     return (time.monotonic() - began) // SECONDS["release_deadline"]
 
 
-@WITH_A_POOL
+@WITH_A_LIMIT_ON_WAITS
 def test_a_wait_ends_although_its_poll_hangs(stage, behind_proxy):
     a, proxy = behind_proxy()
     assert held(proxy, "late-win", a, "acquire late-win 2000").answer() == "connection_lost"
     others = [a.send(order) for order in ("acquire late-win 100", "acquire j 100", "once i 1 100")]
     assert [order.answer() for order in others] == ["connection_lost"] * 3
     assert logins(proxy) <= 2, "each new connection would leave a backend behind"
-    assert held(proxy, "own-win", a, "alone own-win 2000").answer() == "connection_lost"
+    keys = ["late-win"]
+    if stage.client != "java":  # which has no call that opens a session of its own
+        keys.append("own-win")
+        assert held(proxy, "own-win", a, "alone own-win 2000").answer() == "connection_lost"
     proxy("free")
 
-    wait_until(lambda: all(was_won_and_given_up(stage, key) for key in ("late-win", "own-win")))
+    wait_until(lambda: all(was_won_and_given_up(stage, key) for key in keys))
     assert a.ask("acquire j -").isdigit() and not stage.notes()
 
 
-@WITH_A_POOL
+@WITH_A_LIMIT_ON_WAITS
 def test_a_poll_that_wins_after_its_connection_was_closed(stage, behind_proxy):
     a, proxy = behind_proxy(lease=20000)
     proxy("count fence_resign")
@@ -87,7 +91,7 @@ def test_a_poll_that_wins_after_its_connection_was_closed(stage, behind_proxy):
     assert time.monotonic() - began < 20, "the lease has expired instead"
 
 
-@WITH_A_POOL
+@WITH_A_LIMIT_ON_WAITS
 def test_a_wait_ends_although_its_login_hangs(behind_proxy):
     a, proxy = behind_proxy()
     before = logins(proxy)
@@ -101,7 +105,7 @@ def test_a_wait_ends_although_its_login_hangs(behind_proxy):
     assert logins(proxy) <= before + 1 + deadlines_since(began)
 
 
-@WITH_A_POOL
+@WITH_A_LIMIT_ON_WAITS
 def test_a_first_connection_and_a_wait_of_zero_keep_their_deadlines(behind_proxy):
     a, proxy = behind_proxy(keys=0)
     first = held(proxy, LOGIN, a, "acquire k 1")

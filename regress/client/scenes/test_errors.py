@@ -70,8 +70,8 @@ def test_failed_connections(client, own, start):
             if not (order.reply() == ["ok", "1"] and waits if case.kind == "transient" else
                     not waits and order.reply()[0] == "error"):
                 wrong.append(f"{shape}: {case}: {actor.said()}")
-            # These are slow to start, and each `lead` of theirs has a new session.
-            if not waits and client in ("python", "minimal", "node"):
+            # These are slow to start, and a `lead` that has failed leaves nothing behind.
+            if not waits and client in ("python", "minimal", "node", "java"):
                 idle[str(address)] = actor
             else:
                 actor.program.kill()

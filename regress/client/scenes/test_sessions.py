@@ -36,7 +36,8 @@ def test_a_deposed_key_is_reported_and_the_others_stay(stage):
 @minimal
 def test_more_keys_than_a_batch_are_renewed_in_several(client, own, start):
     def largest_renewal():
-        return max(line.count('"writer"') for line in own.log().splitlines())
+        word = b'"writer"'.hex() if client == "java" else '"writer"'  # Java sends it as bytea
+        return max(line.count(word) for line in own.log().splitlines())
 
     with stage_on(own, client, start) as stage:
         stage.database.rows(f"ALTER DATABASE {stage.address['dbname']} SET log_statement = 'all'")

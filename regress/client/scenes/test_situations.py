@@ -133,9 +133,10 @@ def test_with_the_sqlite_library_of_0_3_0(stage, monkeypatch):
 def test_a_job_is_skipped_if_it_is_done_overtaken_or_within_its_interval(stage):
     a, b = stage.actor("a"), stage.actor("b")
     hour = 3_600_000
+    overtaken = "skipped" if stage.client == "java" else "overtaken:9"  # its once returns a boolean
 
     assert [a.ask("job k 9 - 0"), b.ask("job k 9 - 0"), b.ask("job k 8 - 0")] == [
-        "ran", "skipped", "overtaken:9"]
+        "ran", "skipped", overtaken]
     assert [a.ask(f"job j - {hour} 0 throw"), b.ask(f"job j - {hour} 0"),
             a.ask(f"job j - {hour} 0"), a.ask(f"job j 1 {hour} 0")] == [
         "other", "ran", "skipped", "skipped"]

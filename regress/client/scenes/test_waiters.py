@@ -247,6 +247,7 @@ def test_a_release_wakes_the_next_waiter_and_so_does_a_release_during_a_poll(sta
 
 
 @ON_POSTGRESQL
+@minimal
 def test_a_key_of_the_session_itself_is_polled_slowly(stage):
     a = Busy(stage)
     assert a.ask("acquire k 0") == "1"

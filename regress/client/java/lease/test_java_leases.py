@@ -1,0 +1,29 @@
+"""Runs the cases of Cases.java on the newest JDK, which has virtual threads."""
+import contextlib
+import re
+from pathlib import Path
+
+import pytest
+from java_programs import java_command, jdbc_url, jdk_tool
+from program import LONGEST, Program
+
+pytestmark = pytest.mark.java
+SOURCE = Path(__file__).with_name("Cases.java")
+CASES = re.findall(r"void (test\w+)", SOURCE.read_text(encoding="utf-8"))
+LONG = {"testAttemptsToConnectThatHangAreSpacedButNotCapped": pytest.mark.long}
+
+
+@pytest.fixture(name="jvm", scope="module")
+def one_jvm():
+    _, *arguments = java_command("fencedb.Cases", SOURCE)
+    command = jdk_tool("java", "boot4"), *arguments
+    with contextlib.closing(Program(command, takes_orders=True)) as program:
+        yield program
+
+
+@pytest.mark.parametrize("engine", ["postgresql"])
+@pytest.mark.parametrize("case", [pytest.param(one, marks=LONG.get(one, ())) for one in CASES])
+def test_case(jvm, place, case):
+    jvm.order(f"{case} {jdbc_url(place[1])}")
+
+    assert jvm.answer(6 * LONGEST) == "ok"

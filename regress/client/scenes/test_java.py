@@ -1,0 +1,78 @@
+"""Java beside Python, through PgBouncer, and by its round trips."""
+import itertools
+from types import SimpleNamespace
+
+import pytest
+from client.scenes import cast
+from client.scenes.failover_stage import PORT
+from client.scenes.fleet_stage import NEVER
+from client.scenes.scene_stage import plays
+from pooler import Pooler
+from program import wait_until
+
+IN_JAVA = plays("postgresql", "sql", without=set(cast.HAS) - {"java"}, also={"java"})
+
+
+@pytest.mark.parametrize("clients", [("java", "python"), ("python", "java")])
+@IN_JAVA
+def test_it_shares_jobs_and_a_leaders_key(stage, clients):
+    a, b = (stage.actor(label, NEVER, client) for label, client in zip("ab", clients))
+    run = a.send("once j 1 0 pause").paused()
+    assert b.ask("once j 1 0") == "contended"
+    waiting = b.send("once j 1 -")
+    assert [run.go(), waiting.answer(), b.ask("once j 2 -")] == ["ran", "skipped", "ran"]
+    assert [one.ask("job i - 3600000 -") for one in (a, b)] == ["ran", "skipped"]
+
+    a.lead("k")
+    b.send("lead k")
+    wait_until(lambda: stage.notes("k") and stage.line() == ["a", "b"])
+    a.program.process.terminate()
+    wait_until(lambda: "b" in stage.notes("k"))
+    assert stage.database.rows("SELECT DISTINCT epoch, note FROM work WHERE key = 'k'"
+                               " ORDER BY epoch") == [(1, "a"), (2, "b")]
+
+
+@IN_JAVA
+def test_leaders_outlast_a_restart_and_a_promotion_also_through_pgbouncer(stage_with_standby):
+    def both_write(least_epoch):
+        def rows(key):
+            return stage.one("SELECT count(*) FROM work WHERE key = ? AND epoch >= ?",
+                             key, least_epoch)
+
+        for key in "direct", "pooled":
+            before = rows(key)
+            wait_until(lambda: rows(key) > before + 1)
+
+    stage = stage_with_standby
+    stage.set_failover_wait(600000)
+    primary = SimpleNamespace(folder=stage.server.folder / "primary")
+    primary.folder.mkdir()
+    (primary.folder / f".s.PGSQL.{stage.server.port}").symlink_to(f"../.s.PGSQL.{PORT}")
+    with Pooler(primary, 3) as pooler:
+        orders = [stage.actor("a", NEVER).lead("direct"),
+                  stage.actor("b", NEVER, host=pooler.folder, port=pooler.port).lead("pooled")]
+        both_write(1)
+        stage.server.restart("fast")
+        stage.reconnect()
+        both_write(1)
+        stage.fail_over()
+
+        both_write(10**15)
+        assert not any(order.reply() for order in orders)
+        assert stage.actors[0].ask("acquire new 0") == "contended"
+
+
+@IN_JAVA
+def test_a_block_adds_two_round_trips_a_job_three_and_a_skipped_job_costs_one(stage):
+    def trips(*orders):
+        before = proxy("trips")
+        return [a.ask(order) for order in orders], proxy("trips") - before
+
+    def measure(key):
+        return [trips(f"acquire {key} 0", f"release {key}"), trips(f"job {key} 1 - 0"),
+                trips(f"job {key} 1 - 0")]
+
+    port, proxy = stage.proxy()
+    a, keys = stage.actor(lease=NEVER, port=port), itertools.count()
+    # On a busy machine, a release can miss its deadline and be repeated.
+    wait_until(lambda: measure(next(keys)) == [(["1", "ok"], 2), (["ran"], 3), (["skipped"], 1)])
