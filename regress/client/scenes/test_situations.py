@@ -62,6 +62,14 @@ ON_POSTGRESQL = {
     "an own one commits inside one that rolls back": (
         f"{A} own[ insert:o ] rollback:a", "other", OPEN, 1),
 }
+# Java has only the hook. That asserts before the first savepoint, so these end like "a later
+# savepoint rolls back". And all its transactions are the application's, which may outlast a job.
+WITH_A_HOOK = {
+    "the savepoint that asserted rolls back": ("ran", DONE, 0),
+    "the savepoint that asserted again rolls back": ("ran", DONE, 1),
+    "the savepoint rolls back, and its transaction outlasts the job": ("ran", DONE, 0),
+    "an own one is left open": ("ran", OPEN, 0),
+}
 # An older server cannot tell these apart from a success.
 NEED_STEPS = ("the savepoint", "two overlap, and", "an own one commits inside")
 
@@ -71,6 +79,8 @@ def play(stage, left_out=()):
                   {**ON_EVERY_ENGINE, **({} if stage.sqlite else ON_POSTGRESQL)}.items()
                   if not name.startswith(left_out)
                   and (stage.client != "cpp" or ":a" not in one[0])}
+    if stage.client == "java":
+        situations |= {name: (situations[name][0], *end) for name, end in WITH_A_HOOK.items()}
     actor, found = stage.actor(lease=60000), {}
     for number, (name, (steps, *_)) in enumerate(situations.items()):
         key = f"k{number}"

@@ -136,8 +136,9 @@ final class Errors {
 
   /** One line with the code, the message and the hint. */
   static String describe(Throwable error) {
-    if (error instanceof FenceException) {
-      return String.valueOf(error.getMessage());
+    Throwable own = causes(error).filter(FenceException.class::isInstance).findFirst().orElse(null);
+    if (own != null) {
+      return Text.escaped(String.valueOf(own.getMessage()));
     }
     String state = state(error);
     String message = field(error, "Message");
