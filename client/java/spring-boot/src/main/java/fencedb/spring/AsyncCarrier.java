@@ -1,0 +1,79 @@
+package fencedb.spring;
+
+import fencedb.Fence;
+import java.util.Objects;
+import org.aopalliance.intercept.MethodInterceptor;
+import org.aopalliance.intercept.MethodInvocation;
+import org.jspecify.annotations.Nullable;
+import org.springframework.aop.Advisor;
+import org.springframework.aop.ProxyMethodInvocation;
+import org.springframework.aop.framework.Advised;
+import org.springframework.aop.framework.AopProxyUtils;
+import org.springframework.aop.support.DefaultPointcutAdvisor;
+import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.scheduling.annotation.AsyncAnnotationAdvisor;
+
+/**
+ * Carries the current owners into {@code @Async} methods, with an advisor on each side of Spring's.
+ * A TaskDecorator would miss the application's own executors, and Boot 3.5 ignores all if there are
+ * two.
+ *
+ * <p>This post-processor has no order, so it runs after the one that adds Spring's advisor.
+ */
+final class AsyncCarrier implements BeanPostProcessor {
+  private static final String ATTRIBUTE = AsyncCarrier.class.getName();
+  private static final MethodInterceptor CAPTURE =
+      call -> {
+        ((ProxyMethodInvocation) call).setUserAttribute(ATTRIBUTE, new Handover());
+        return call.proceed();
+      };
+  private static final MethodInterceptor RESUME =
+      call -> {
+        var handover = (Handover) ((ProxyMethodInvocation) call).getUserAttribute(ATTRIBUTE);
+        return Objects.requireNonNull(handover).proceed(call);
+      };
+
+  @Override
+  public Object postProcessAfterInitialization(Object bean, String name) {
+    for (Object layer = bean;
+        layer instanceof Advised proxy;
+        layer = AopProxyUtils.getSingletonTarget(proxy)) {
+      for (Advisor advisor : proxy.getAdvisors()) {
+        if (advisor instanceof AsyncAnnotationAdvisor async && proxy.indexOf(CAPTURE) < 0) {
+          int position = proxy.indexOf(async);
+          proxy.addAdvisor(position + 1, new DefaultPointcutAdvisor(async.getPointcut(), RESUME));
+          proxy.addAdvisor(position, new DefaultPointcutAdvisor(async.getPointcut(), CAPTURE));
+        }
+      }
+    }
+    return bean;
+  }
+
+  /** Created on the caller's thread, and used on the executor's. */
+  private static final class Handover {
+    private Runnable withOwners = () -> {};
+    private Runnable task = () -> {};
+    private @Nullable Object result;
+    private @Nullable Throwable failure;
+
+    Handover() {
+      Fence.carry(carried -> withOwners = carried).execute(() -> task.run());
+    }
+
+    @Nullable Object proceed(MethodInvocation call) throws Throwable {
+      task =
+          () -> {
+            try {
+              result = call.proceed();
+            } catch (Throwable e) {
+              failure = e;
+            }
+          };
+      withOwners.run();
+      if (failure != null) {
+        throw failure;
+      }
+      return result;
+    }
+  }
+}

@@ -1,0 +1,39 @@
+package fencedb.spring;
+
+import fencedb.Fence;
+import java.sql.SQLException;
+import org.springframework.jdbc.UncategorizedSQLException;
+import org.springframework.jdbc.datasource.ConnectionHolder;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.util.Assert;
+
+/** The Spring transaction that is open when a block begins. */
+final class CallersTransaction {
+  private static final String ELSEWHERE =
+      "the caller's transaction is not on Fence's DataSource, so it cannot be fenced; take the key"
+          + " outside that transaction, or check fence.data-source";
+
+  private CallersTransaction() {}
+
+  /** Asserts the current owners in it, because JPA may send the block's writes only at its end. */
+  static void enlist() {
+    if (!TransactionSynchronizationManager.isActualTransactionActive()) {
+      return;
+    }
+    boolean enlisted = false;
+    for (Object resource : TransactionSynchronizationManager.getResourceMap().values()) {
+      if (resource instanceof ConnectionHolder holder && holder.getConnectionHandle() != null) {
+        try {
+          // Spring also binds a connection of any other DataSource that the caller has used.
+          if (!holder.getConnection().getAutoCommit()) {
+            Assert.state(Fence.enlist(holder.getConnection()), ELSEWHERE);
+            enlisted = true;
+          }
+        } catch (SQLException e) {
+          throw new UncategorizedSQLException("fencing the caller's transaction", null, e);
+        }
+      }
+    }
+    Assert.state(enlisted, ELSEWHERE);
+  }
+}

@@ -1,0 +1,106 @@
+package fencedb.spring;
+
+import fencedb.Fence;
+import javax.sql.DataSource;
+import org.springframework.aop.config.AopConfigUtils;
+import org.springframework.beans.factory.ListableBeanFactory;
+import org.springframework.beans.factory.config.BeanDefinition;
+import org.springframework.beans.factory.support.BeanDefinitionRegistry;
+import org.springframework.boot.autoconfigure.AutoConfiguration;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
+import org.springframework.boot.jdbc.metadata.DataSourcePoolMetadataProvider;
+import org.springframework.boot.jdbc.metadata.HikariDataSourcePoolMetadata;
+import org.springframework.boot.sql.init.dependency.DependsOnDatabaseInitialization;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Configuration;
+import org.springframework.context.annotation.Import;
+import org.springframework.context.annotation.ImportBeanDefinitionRegistrar;
+import org.springframework.context.annotation.Role;
+import org.springframework.core.env.Environment;
+import org.springframework.core.type.AnnotationMetadata;
+import org.springframework.util.ClassUtils;
+
+/**
+ * Enables {@link Fenced}, makes the DataSource follow the current owner, and defines a {@link
+ * Fence} bean unless the application has one. A test slice gets it with
+ * {@code @ImportAutoConfiguration}.
+ */
+@AutoConfiguration(
+    beforeName = { // Boot asks the providers of pool metadata in this order
+      "org.springframework.boot.autoconfigure.jdbc.DataSourceAutoConfiguration",
+      "org.springframework.boot.jdbc.autoconfigure.DataSourceAutoConfiguration"
+    })
+@Import(FenceAutoConfiguration.Proxies.class)
+public final class FenceAutoConfiguration {
+  private static final String HIKARI = "com.zaxxer.hikari.HikariDataSource";
+
+  FenceAutoConfiguration() {}
+
+  @Bean
+  @ConditionalOnMissingBean
+  @DependsOnDatabaseInitialization
+  Fence fence(DataSourceHook hook, Environment environment) {
+    DataSource source = hook.dataSource();
+    Fence.Connector connector =
+        ClassUtils.isPresent(HIKARI, getClass().getClassLoader())
+            ? HikariConnector.of(source).orElse(null)
+            : null;
+    if (connector == null) {
+      throw new IllegalStateException(
+          "Fence can copy its connection settings only from HikariCP; define a Fence bean, such as"
+              + " new Fence(() -> DriverManager.getConnection(url))");
+    }
+    var properties = FenceProperties.of(environment);
+    return new Fence(
+        connector, Durations.parse("fence.lease", properties.lease()), properties.label());
+  }
+
+  @Bean
+  Shutdown fenceShutdown(ConfigurableApplicationContext context, Fence fence) {
+    return new Shutdown(context, fence);
+  }
+
+  @Bean
+  static DataSourceHook fenceDataSourceHook(ListableBeanFactory beans, Environment environment) {
+    return new DataSourceHook(beans, FenceProperties.of(environment).dataSource());
+  }
+
+  @Bean
+  @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
+  static FencedAdvisor fencedAdvisor(ListableBeanFactory beans, Environment environment) {
+    return new FencedAdvisor(beans, environment);
+  }
+
+  @Bean
+  static BeanChecks fenceBeanChecks(Environment environment) {
+    return new BeanChecks(environment);
+  }
+
+  @Bean
+  static AsyncCarrier fenceAsyncCarrier() {
+    return new AsyncCarrier();
+  }
+
+  @Configuration(proxyBeanMethods = false)
+  @ConditionalOnClass(name = HIKARI)
+  static class PoolMetrics {
+    /** Boot's own provider reads a field of the pool, which is null in a proxy. */
+    @Bean
+    DataSourcePoolMetadataProvider fencePoolMetadataProvider() {
+      return source ->
+          HikariConnector.of(source)
+              .map(found -> new HikariDataSourcePoolMetadata(found.pool()))
+              .orElse(null);
+    }
+  }
+
+  /** Under spring.aop.auto=false, nothing else might apply the advisor. */
+  static class Proxies implements ImportBeanDefinitionRegistrar {
+    @Override
+    public void registerBeanDefinitions(AnnotationMetadata metadata, BeanDefinitionRegistry beans) {
+      AopConfigUtils.registerAutoProxyCreatorIfNecessary(beans);
+    }
+  }
+}

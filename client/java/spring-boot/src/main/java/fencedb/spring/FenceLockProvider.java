@@ -1,0 +1,130 @@
+package fencedb.spring;
+
+import fencedb.Fence;
+import fencedb.FenceException.Contended;
+import fencedb.Key;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.Objects;
+import java.util.Optional;
+import net.javacrumbs.shedlock.core.LockConfiguration;
+import net.javacrumbs.shedlock.core.LockProvider;
+import net.javacrumbs.shedlock.core.SimpleLock;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Fences the tasks of ShedLock 6 and 7. A lock is a key in the namespace {@code shedlock}, whose
+ * owner is current on the locking thread until the unlock.
+ *
+ * <p>{@code lockAtMostFor} becomes {@link Key#maxStall}, so a task keeps its lock while it makes
+ * progress. Extending a lock counts as progress, and changes neither duration. {@code
+ * lockAtLeastFor} counts from the start of a run, even one that fails, because ShedLock does not
+ * report the outcome.
+ */
+public final class FenceLockProvider implements LockProvider {
+  private static final System.Logger LOG = System.getLogger("fencedb");
+
+  private final Fence fence;
+  private final @Nullable LockProvider former;
+
+  /**
+   * Creates a provider that takes only Fence's keys.
+   *
+   * @param fence the session that holds the keys
+   */
+  public FenceLockProvider(Fence fence) {
+    this.fence = Objects.requireNonNull(fence, "fence");
+    this.former = null;
+  }
+
+  /**
+   * Creates a provider for the deploy that replaces another. A task runs only with both locks, so
+   * it also excludes the replicas that do not use Fence yet.
+   *
+   * @param fence the session that holds the keys
+   * @param former the provider that those replicas use
+   */
+  public FenceLockProvider(Fence fence, LockProvider former) {
+    this.fence = Objects.requireNonNull(fence, "fence");
+    this.former = Objects.requireNonNull(former, "former");
+  }
+
+  /**
+   * Takes a lock without waiting. Its {@code unlock} throws {@link fencedb.FenceException.Refused}
+   * if the task was refused.
+   *
+   * @param configuration the lock's name and durations
+   * @return empty if the lock is busy or was taken too recently, or, with a warning, during the
+   *     wait after a failover
+   * @throws fencedb.FenceException if the database fails
+   * @throws IllegalStateException if the caller's transaction is not on Fence's DataSource
+   */
+  @Override
+  public Optional<SimpleLock> lock(LockConfiguration configuration) {
+    // The former lock comes first, because taking the key marks the run.
+    SimpleLock formerLock =
+        former == null ? null : Fence.unfenced(() -> former.lock(configuration)).orElse(null);
+    if (former != null && formerLock == null) {
+      return Optional.empty();
+    }
+    Optional<Key.Entry> entry = Optional.empty();
+    try {
+      entry = enter(configuration);
+    } finally {
+      if (entry.isEmpty()) {
+        unlockFormer(formerLock);
+      }
+    }
+    Optional<SimpleLock> lock = entry.map(entered -> new Held(entered, formerLock));
+    if (lock.isPresent()) {
+      try {
+        CallersTransaction.enlist();
+      } catch (RuntimeException e) {
+        lock.get().unlock();
+        throw e;
+      }
+    }
+    return lock;
+  }
+
+  private Optional<Key.Entry> enter(LockConfiguration configuration) {
+    try {
+      return fence
+          .key("shedlock", configuration.getName())
+          .maxStall(configuration.getLockAtMostFor())
+          .enter(configuration.getLockAtLeastFor());
+    } catch (Contended e) {
+      LOG.log(
+          e.isFailoverWait() ? Level.WARNING : Level.DEBUG, "skipped a run: {0}", e.getMessage());
+      return Optional.empty();
+    }
+  }
+
+  private static void unlockFormer(@Nullable SimpleLock lock) {
+    if (lock != null) {
+      Fence.unfenced(lock::unlock); // an enclosing owner may be lost
+    }
+  }
+
+  private record Held(Key.Entry entry, @Nullable SimpleLock former) implements SimpleLock {
+    @Override
+    public void unlock() {
+      try {
+        entry.close();
+      } finally {
+        unlockFormer(former);
+      }
+    }
+
+    @Override
+    public Optional<SimpleLock> extend(Duration atMost, Duration atLeast) {
+      if (entry.owner().loss().isPresent()) {
+        return Optional.empty();
+      }
+      entry.owner().progress();
+      return former == null
+          ? Optional.of(this)
+          : Fence.unfenced(() -> former.extend(atMost, atLeast)).map(next -> new Held(entry, next));
+    }
+  }
+}

@@ -1,0 +1,76 @@
+package fencedb.spring;
+
+import java.lang.annotation.Documented;
+import java.lang.annotation.ElementType;
+import java.lang.annotation.Retention;
+import java.lang.annotation.RetentionPolicy;
+import java.lang.annotation.Target;
+
+/**
+ * Runs a bean's method as the owner of a key. Once the key is lost, the database refuses the
+ * method's writes, and the call throws {@link fencedb.FenceException.Refused}. The key is taken
+ * before the method's own {@code @Transactional} begins. Its {@code @Async} calls are fenced too,
+ * and other threads only through {@link fencedb.Fence#carry}.
+ *
+ * <p>If the key is busy, a {@linkplain #minInterval job} or {@code @Scheduled} method is skipped,
+ * so it must be void. Any other method throws {@link fencedb.FenceException.Contended}, and so do
+ * all during the wait after a failover.
+ *
+ * <p>A caller's open transaction is fenced too, and keeps the key until it ends. If it is not on
+ * Fence's DataSource, the call throws {@link IllegalStateException}.
+ *
+ * <p>Creating the bean fails if the method is private, static, final, an initializer or called on
+ * {@code this}, or if it returns a stream, a publisher, or a future without {@code @Async}.
+ *
+ * <p>Every attribute may contain {@code ${placeholders}}. A duration has units, as in {@code 500ms}
+ * or {@code 1h30m}, or is in ISO 8601, as in {@code PT5S}.
+ */
+@Documented
+@Retention(RetentionPolicy.RUNTIME)
+@Target(ElementType.METHOD)
+public @interface Fenced {
+  /**
+   * The key. If it contains {@code #}, it is a SpEL expression over the method's parameters, such
+   * as {@code #order.id} or {@code 'user-' + #p0}. The call throws {@link IllegalArgumentException}
+   * if a variable is null, or if the result is not a string, a number or a UUID.
+   *
+   * @return a text or an expression
+   */
+  String key();
+
+  /**
+   * The key's namespace.
+   *
+   * @return a name, or empty for the property {@code fence.namespace}
+   */
+  String namespace() default "";
+
+  /**
+   * How long a call waits for a busy key.
+   *
+   * @return a duration, or empty for no wait
+   */
+  String waitFor() default "";
+
+  /**
+   * Makes the method a job, which is skipped if it has succeeded within this interval on any
+   * replica. A run that fails does not count.
+   *
+   * @return a duration, or empty if the method is not a job
+   */
+  String minInterval() default "";
+
+  /**
+   * How long the key is renewed without progress, as for {@link fencedb.Key#maxStall}.
+   *
+   * @return a duration, or empty for no limit
+   */
+  String maxStall() default "";
+
+  /**
+   * How long the key is renewed at most, as for {@link fencedb.Key#maxHold}.
+   *
+   * @return a duration, or empty for no limit
+   */
+  String maxHold() default "";
+}
