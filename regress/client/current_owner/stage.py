@@ -1,11 +1,13 @@
 """Reads cases.txt, and does those of its steps that go past the client."""
+import contextlib
+import json
 import threading
 import uuid
 from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from program import wait_until
+from program import Program, wait_until
 
 NAMESPACE = "app"
 SHORT_LEASE = 3  # seconds
@@ -24,9 +26,9 @@ class Step(NamedTuple):
     steps: list
 
 
-def read_cases():
+def read_cases(path):
     levels = [[]]
-    for line in Path(__file__).with_name("cases.txt").read_text().splitlines():
+    for line in path.read_text().splitlines():
         if line and not line.startswith("#"):
             action, _, error = line.strip().partition(" => ")
             verb, _, text = action.partition(" ")
@@ -36,7 +38,7 @@ def read_cases():
     return {case.verb: case.steps for case in levels[0]}
 
 
-CASES = read_cases()
+CASES = read_cases(Path(__file__).with_name("cases.txt"))
 
 
 def waits_for_a_lease(steps):
@@ -55,6 +57,38 @@ def combinations(groups):
                     yield case, name, engine
                 elif not waits_for_a_lease(steps):
                     yield pytest.param(case, name, engine, marks=pytest.mark.repeats)
+
+
+class Players:
+    """Processes that play in another language. They start slowly, so each serves until it fails.
+
+    A player reads its order as a line of JSON. For each step that the stage or the proxy must do,
+    it writes "> " and a list of words, and reads the result. Its last step reports its faults."""
+
+    def __init__(self, command, environment=None):
+        self.command, self.environment, self.idle = command, environment, []
+
+    def play(self, order, stage, proxy):
+        player = self.idle.pop() if self.idle else Program(
+            self.command, environment=self.environment, takes_orders=True)
+        with contextlib.ExitStack() as unless_it_passes:
+            unless_it_passes.callback(player.end)
+            reply = {"shortLease": SHORT_LEASE * 1000, **order}
+            while True:
+                player.order(json.dumps(reply))
+                while not (line := player.answer()).startswith("> "):
+                    print(line)
+                verb, *words = json.loads(line[2:])
+                if verb == "ended":
+                    break
+                reply = proxy.obey(*words) if verb == "proxy" else getattr(stage, verb)(*words)
+            assert not words[0], words[0]
+            unless_it_passes.pop_all()
+        self.idle.append(player)
+
+    def close(self):
+        for player in self.idle:
+            player.kill()
 
 
 class Stage:
@@ -98,6 +132,9 @@ class Stage:
         if self.thread:
             self.thread.join()
         assert self.notes() == list(map(int, numbers.split()))
+
+    def once_stored(self, number):
+        wait_until(lambda: int(number) in self.notes())
 
     def lease_ms(self, key):
         return sum(ms for ms, in self.rows(

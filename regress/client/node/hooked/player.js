@@ -60,10 +60,10 @@ async function playCase({ library, where, port, steps, shortLease }) {
     notice: (key) => assert.rejects(owners[key].check(), Refused),
     async trips(text, inner) {
       await inner();  // a library may set its connection up at the first use
-      const before = await ask('trips');
+      const before = await ask('proxy', 'trips');
       await inner();
       const most = Number(text) + (text[0] === '+' ? lastTrips : 0);
-      lastTrips = await ask('trips') - before;
+      lastTrips = await ask('proxy', 'trips') - before;
       assert.ok(Math.sign(most) <= lastTrips && lastTrips <= most, `${lastTrips} round trips`);
     },
     async for_leases(count, inner) {

@@ -64,9 +64,13 @@ final class Assertion {
     isEnlisted = true;
   }
 
-  void countStatement(int count) {
+  void count(int count) {
     statements += count;
-    failuresBefore = hold.job == null ? 0 : hold.job.failures();
+    if (hold.job != null
+        && count > 0
+        && Block.current().stream().anyMatch(one -> one.hold == hold)) {
+      failuresBefore = hold.job.failures();
+    }
   }
 
   void addIfDue(RoundTrip trip) {

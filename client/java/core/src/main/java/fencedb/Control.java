@@ -3,8 +3,10 @@ package fencedb;
 import java.sql.SQLException;
 import java.sql.Savepoint;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
+import java.util.Map;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
@@ -12,8 +14,9 @@ import java.util.regex.Pattern;
  * What a text of SQL does to its transaction. It never tells a read from a write.
  *
  * @param savepoint the name or the driver's object of the savepoint that it concerns, or ""
+ * @param statements how many of its statements can write
  */
-record Control(Kind kind, Object savepoint) {
+record Control(Kind kind, Object savepoint, int statements) {
   /** The first pattern that fits a statement's start decides. Unquoted words are in lower case. */
   enum Kind {
     BEGIN("begin|start"),
@@ -37,7 +40,10 @@ record Control(Kind kind, Object savepoint) {
     }
   }
 
-  static final Control STATEMENT = new Control(Kind.STATEMENT, "");
+  static final Control STATEMENT = new Control(Kind.STATEMENT, "", 1);
+
+  /** More rows of a statement that has already begun. */
+  static final Control FETCH = new Control(Kind.STATEMENT, "");
 
   private static final int DECIDING_WORDS = 5;
   private static final String LETTER = "A-Za-z_\\x{80}-\\x{10FFFF}";
@@ -57,11 +63,15 @@ record Control(Kind kind, Object savepoint) {
               "\\S"),
           Pattern.DOTALL);
 
+  Control(Kind kind, Object savepoint) {
+    this(kind, savepoint, 0);
+  }
+
   /** Reads the texts of one execution. Only a batch has several. */
   static Control of(List<String> texts) {
+    Map<String, Control> read = new HashMap<>(); // a prepared batch repeats one text
     return texts.stream()
-        .flatMap(text -> statements(text).stream())
-        .map(Control::ofWords)
+        .map(text -> read.computeIfAbsent(text, Control::ofText))
         .reduce(Control::and)
         .orElse(STATEMENT);
   }
@@ -74,6 +84,10 @@ record Control(Kind kind, Object savepoint) {
     }
   }
 
+  private static Control ofText(String text) {
+    return split(text).stream().map(Control::ofWords).reduce(Control::and).orElse(STATEMENT);
+  }
+
   private static Control ofWords(List<String> words) {
     String start = String.join(" ", words) + " ";
     for (Kind kind : Kind.values()) {
@@ -81,6 +95,7 @@ record Control(Kind kind, Object savepoint) {
         return switch (kind) {
           case SAVEPOINT, RELEASE, ROLLBACK_TO ->
               new Control(kind, words.get(words.size() - 1).replaceAll("\"(\"?)", "$1"));
+          case STATEMENT -> STATEMENT;
           default -> new Control(kind, "");
         };
       }
@@ -92,11 +107,12 @@ record Control(Kind kind, Object savepoint) {
     if (kind.compareTo(Kind.MIXED) <= 0 || next.kind.compareTo(Kind.MIXED) <= 0) {
       return new Control(Kind.MIXED, "");
     }
-    return kind.compareTo(next.kind) > 0 ? this : next;
+    Kind last = kind.compareTo(next.kind) > 0 ? kind : next.kind;
+    return new Control(last, "", statements + next.statements);
   }
 
   /** The first words of each statement. */
-  private static List<List<String>> statements(String text) {
+  private static List<List<String>> split(String text) {
     List<List<String>> statements = new ArrayList<>();
     List<String> words = new ArrayList<>();
     Matcher tokens = TOKEN.matcher(text);

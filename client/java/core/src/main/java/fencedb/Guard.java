@@ -44,15 +44,14 @@ final class Guard {
             && (connection.isClosed() || !connection.isWrapperFor(Guard.class)));
   }
 
-  /** A call that runs {@code count} statements of the application. */
-  @Nullable Object execute(
-      Supplier<Control> text, int count, @Nullable Statement statement, Call call)
+  /** A call that runs SQL of the application, which is read only if it concerns an owner. */
+  @Nullable Object execute(Supplier<Control> text, @Nullable Statement statement, Call call)
       throws SQLException {
-    return either(call, () -> fence(text.get(), count, statement, call));
+    return either(call, () -> fence(text.get(), statement, call));
   }
 
-  private @Nullable Object fence(
-      Control control, int count, @Nullable Statement statement, Call call) throws SQLException {
+  private @Nullable Object fence(Control control, @Nullable Statement statement, Call call)
+      throws SQLException {
     switch (control.kind()) {
       case BEGIN, COMMIT, ROLLBACK, MIXED ->
           throw reject(
@@ -65,21 +64,21 @@ final class Guard {
       default -> require();
     }
     if (transaction != null || !connection.getAutoCommit()) {
-      return join(count).execute(control, statement, call);
+      return join().execute(control, statement, call);
     }
     requireNoBegin();
-    return control.kind() == Control.Kind.STATEMENT ? alone(count, statement, call) : call.call();
+    return control.kind() == Control.Kind.STATEMENT ? alone(control, statement, call) : call.call();
   }
 
   /** Gives an autocommit statement a transaction of its own. */
-  private @Nullable Object alone(int count, @Nullable Statement statement, Call call)
+  private @Nullable Object alone(Control control, @Nullable Statement statement, Call call)
       throws SQLException {
     // In a transaction, a fetch size would open a cursor, which the commit would close.
     int fetchSize = statement == null ? 0 : statement.getFetchSize();
     connection.setAutoCommit(false);
     try {
       setFetchSize(statement, 0);
-      Object result = join(count).execute(Control.STATEMENT, statement, call);
+      Object result = join().execute(control, statement, call);
       commitAsserted();
       return result;
     } catch (RuntimeException | Error e) {
@@ -107,7 +106,7 @@ final class Guard {
         () ->
             transaction == null && connection.getAutoCommit() && !isInTransaction()
                 ? call.call()
-                : fence(Control.STATEMENT, 1, null, call));
+                : fence(Control.STATEMENT, null, call));
   }
 
   /** A call that may run more of an open cursor's query. */
@@ -116,7 +115,7 @@ final class Guard {
         call,
         () ->
             transaction != null || isInTransaction()
-                ? fence(Control.STATEMENT, 0, null, call)
+                ? fence(Control.FETCH, null, call)
                 : call.call());
   }
 
@@ -132,7 +131,7 @@ final class Guard {
                 "an owner cannot unwrap in autocommit, where nothing would fence its writes;"
                     + " begin a transaction, or use Fence.unfenced");
           }
-          return fence(Control.STATEMENT, 1, null, () -> unwrapped);
+          return fence(Control.STATEMENT, null, () -> unwrapped);
         });
   }
 
@@ -181,7 +180,7 @@ final class Guard {
     String sqlState = "";
     try {
       require();
-      join(0).commit();
+      join().commit();
       hasCommitted = true;
     } catch (SQLException e) {
       sqlState = Transaction.stateOf(e);
@@ -283,16 +282,13 @@ final class Guard {
     }
   }
 
-  private Transaction join(int statements) throws SQLException {
+  private Transaction join() throws SQLException {
     Transaction open = transaction;
     if (open == null) {
       transaction = open = new Transaction(connection);
     }
     for (Block block : Block.current()) {
-      Assertion assertion = open.join(block);
-      if (statements > 0) {
-        assertion.countStatement(statements);
-      }
+      open.join(block);
     }
     return open;
   }

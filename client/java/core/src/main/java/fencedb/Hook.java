@@ -138,14 +138,14 @@ final class Hook implements InvocationHandler {
         yield guard.hasBroken() ? null : guard.commit(call); // as a part of the clean-up
       }
       case "close", "abort" -> guard.close(call, name.equals("abort"));
-      case "setSavepoint" -> guard.execute(() -> new Control(Kind.SAVEPOINT, ""), 0, null, call);
+      case "setSavepoint" -> guard.execute(() -> new Control(Kind.SAVEPOINT, ""), null, call);
       case "releaseSavepoint" ->
-          guard.execute(() -> Control.of(Kind.RELEASE, (Savepoint) arguments[0]), 0, null, call);
+          guard.execute(() -> Control.of(Kind.RELEASE, (Savepoint) arguments[0]), null, call);
       case "rollback" ->
           arguments.length == 0
               ? guard.rollBack(call)
               : guard.execute(
-                  () -> Control.of(Kind.ROLLBACK_TO, (Savepoint) arguments[0]), 0, null, call);
+                  () -> Control.of(Kind.ROLLBACK_TO, (Savepoint) arguments[0]), null, call);
       default -> guard.pass(call);
     };
   }
@@ -155,14 +155,13 @@ final class Hook implements InvocationHandler {
       throws SQLException {
     if (name.startsWith("execute") && name.endsWith("Batch")) {
       try {
-        return guard.execute(
-            () -> Control.of(batch.stream().distinct().toList()), batch.size(), statement, call);
+        return guard.execute(() -> Control.of(batch), statement, call);
       } finally {
         batch.clear();
         Guard.attempt(statement::clearBatch); // or a refused batch would go with the next one
       }
     } else if (name.startsWith("execute")) {
-      return guard.execute(() -> Control.of(List.of(sql(arguments))), 1, statement, call);
+      return guard.execute(() -> Control.of(List.of(sql(arguments))), statement, call);
     } else if (arguments.length > 1 && isLargeObject(arguments[1]) && !name.endsWith("Stream")) {
       return guard.write(call); // the driver stores it at once
     }
@@ -179,7 +178,7 @@ final class Hook implements InvocationHandler {
       throws SQLException {
     return switch (name) {
       case "insertRow", "updateRow", "deleteRow", "refreshRow" ->
-          guard.execute(() -> Control.STATEMENT, 1, null, call);
+          guard.execute(() -> Control.STATEMENT, null, call);
       case "next", "isLast" ->
           !rows.isClosed() && rows.getFetchSize() > 0 ? guard.fetch(call) : guard.pass(call);
       default -> {

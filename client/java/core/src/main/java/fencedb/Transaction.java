@@ -20,7 +20,8 @@ final class Transaction {
       "SELECT CASE pg_catalog.pg_current_xact_id_if_assigned()::text WHEN ? THEN '0' ELSE '"
           + ENDED_EARLY
           + "' END::integer";
-  private static final long CANCEL_PAUSE = TimeUnit.MILLISECONDS.toNanos(200);
+  private static final String STATUS = "SELECT 'status', pg_catalog.pg_xact_status(?::xid8)";
+  private static final long PAUSE = TimeUnit.MILLISECONDS.toNanos(200);
 
   final List<Assertion> assertions = new CopyOnWriteArrayList<>();
   private final Connection connection;
@@ -73,6 +74,7 @@ final class Transaction {
 
   @Nullable Object execute(Control control, @Nullable Statement statement, Guard.Call call)
       throws SQLException {
+    assertions.forEach(one -> one.count(control.statements()));
     isBusy = true;
     try {
       switch (control.kind()) {
@@ -133,7 +135,7 @@ final class Transaction {
 
   private SQLException explainCommit(SQLException error) {
     SQLException explained = explain(error); // which also tells the owners of a loss
-    if (isBroken(error)) {
+    if (isBroken(error) && !wasEvicted(explained)) {
       String message = "the outcome of the COMMIT is unknown, so it may be stored: ";
       return error(UNKNOWN_OUTCOME, message + error.getMessage(), error);
     } else if (stateOf(error).equals("25P02")) {
@@ -144,6 +146,33 @@ final class Transaction {
       return error("2D000", ENDED_EARLY + ", and a part of it may be stored; " + remedy, error);
     }
     return explained;
+  }
+
+  /** A lost key proves nothing, because the COMMIT may have come first. The server knows. */
+  private boolean wasEvicted(SQLException explained) {
+    String asked = id;
+    if (asked == null || !stateOf(explained).matches("ZF00[13]")) {
+      return false;
+    }
+    Session session = assertions.get(0).hold.lease.session;
+    long deadline = session.timing.callDeadline();
+    try {
+      // A backend sends its last error a moment before it rolls back.
+      for (long end = Clock.now() + deadline; Clock.now() < end; Threads.pause(PAUSE)) {
+        String status =
+            session
+                .calls
+                .call(() -> session.calls.query(deadline, STATUS, asked))
+                .values()
+                .get("status");
+        if (!"in progress".equals(status)) {
+          return "aborted".equals(status);
+        }
+      }
+      return false;
+    } catch (FenceException e) {
+      return false;
+    }
   }
 
   SQLException explain(SQLException error) {
@@ -185,7 +214,7 @@ final class Transaction {
       Guard.attempt(statement::cancel);
     }
     if (!isEnded && Clock.now() < until) {
-      Threads.after(CANCEL_PAUSE, () -> Threads.background(() -> cancel(until)));
+      Threads.after(PAUSE, () -> Threads.background(() -> cancel(until)));
     }
   }
 
