@@ -106,4 +106,9 @@ $(BUILD)/python-package/fencedb $(BUILD)/node-package/fencedb: $(BUILD)/sqlite/f
 	tar -C $(SOURCE) -cf - --exclude=__pycache__ --exclude=node_modules --exclude='fence.*' . | tar -C $@ -xmf -
 	cp $(BUILD)/sqlite/fence.so $(BUILD)/fence.sql $@
 
-.PHONY: client client-built clients examples install-client uninstall-client
+# 77: the formatter is not installed, which the script has said. Without a JDK, nobody edits Java.
+format: format-java
+format-java:
+	! command -v javac >/dev/null || BUILD=$(BUILD) scripts/java format || [ $$? = 77 ]
+
+.PHONY: format-java client client-built clients examples install-client uninstall-client

@@ -15,7 +15,7 @@ DEB_MAJORS = $(patsubst /usr/include/postgresql/%/server/postgres.h,%, \
 
 # $(call stage,FOLDER). Without git, which the source archive does not have.
 stage = rm -rf $(1) && mkdir -p $(1) $(PACKAGES) && \
-  tar -c --mode=u+w,go=rX --exclude=node_modules --exclude=__pycache__ --exclude='*.egg-info' \
+  tar -c --mode=u+w,go=rX --exclude=node_modules --exclude=__pycache__ --exclude='*.egg-info' --exclude=target \
     $(addprefix --exclude=fence.,so dylib dll) $(SOURCE_TREE) | tar -xp -C $(1)
 SOURCE_TREE := CHANGELOG.md CONTRIBUTING.md LICENSE MANIFEST.in Makefile README.md SECURITY.md package.json \
   pyproject.toml setup.py fence.sql bench client core docs examples migrations packaging pg_ext regress scripts \
@@ -28,7 +28,7 @@ ALONE := env -u MAKEFLAGS -u MFLAGS -u MAKELEVEL -u BUILD -u PG_CONFIG
 packages:  ## build all packages and a static fence in build/packages
 	@scripts/deps packages
 	rm -rf $(PACKAGES)
-	@$(QUIETLY) package-clients package-command
+	@$(QUIETLY) package-clients package-command package-jars
 	@$(MAKE) --no-print-directory -j1 package-pgxn package-debs
 	@ls $(PACKAGES)
 
@@ -55,6 +55,15 @@ package-clients: $(PLATFORMS:%=library-%)
 	  install -D -t $(STAGE)/clients/client/node/prebuilt/$(platform) $(call library_of,$(platform)) &&) :
 	cd $(STAGE)/clients && $(ALONE) npm pack --loglevel=warn --no-update-notifier --pack-destination $(PACKAGES)
 
+# With the poms, which a Maven repository needs beside the jars.
+package-jars: JAVA := $(STAGE)/jars/client/java
+package-jars:
+	@$(call stage,$(STAGE)/jars)
+	cd $(JAVA) && mvn -q -B package source:jar-no-fork javadoc:jar
+	cp $(JAVA)/*/target/*.jar $(PACKAGES)
+	cp $(JAVA)/pom.xml $(PACKAGES)/fence-parent-$(VERSION).pom
+	for module in core spring-boot; do cp $(JAVA)/$$module/pom.xml $(PACKAGES)/fence-$$module-$(VERSION).pom; done
+
 # GNU make reads a GNUmakefile in preference to the Makefile.
 package-pgxn:
 	@$(call stage,$(STAGE)/fence-$(VERSION))
@@ -68,4 +77,4 @@ check-packages:
 	@$(QUIETLY) node-modules sql-edition
 	@$(call pytest,packages) -n 0 --timeout=3600 regress/packages
 
-.PHONY: packages package-debs package-clients package-pgxn check-packages
+.PHONY: packages package-debs package-clients package-jars package-pgxn check-packages

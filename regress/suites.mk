@@ -173,17 +173,19 @@ check-model:
 	@$(call pytest,model) --timeout=0 --dist load regress/model
 
 check-long: all-built
+	@scripts/deps java
 	@$(call pytest,long) -m 'long and not gtest' --ignore regress/client/scenes \
 	  $(filter-out %/support,$(EVERY_SUITE))
 
 # Scenes mostly wait, some for five minutes, so more of them run side by side.
 check-long-scenes: SCENES := long
-check-all-scenes: SCENES := slow or long or release
+check-all-scenes: SCENES := slow or java or long or release
 check-long-scenes check-all-scenes: all-built
+	@scripts/deps java
 	@$(call pytest,scenes) -m '$(SCENES)' -n 8 --dist load regress/client/scenes
 
 check-mutations: all-built
-	@scripts/deps newest-python && scripts/deps newest-node
+	@scripts/deps newest-python && scripts/deps newest-node && scripts/deps java
 	@$(call pytest,mutations) -m mutations --dist load $(EVERY_SUITE)
 
 TIDY_FLAGS = -std=c++17 $(DEFINES) -I. -I$(BUILD)/obj $(CLIENT_INCLUDES)

@@ -14,6 +14,8 @@ from mkdocs.structure.files import File, InclusionLevel  # type: ignore[import]
 
 TOP = Path(__file__).resolve().parents[2]
 GENERATED = {f"docs/reference/{client}.md" for client in ("python", "node", "go", "cpp")}
+# As HTML, which MkDocs does not check, because `make docs` adds that folder afterwards.
+JAVADOC = '<a href="../../javadoc/index.html">Javadoc</a>'
 LINK = re.compile(r"\]\(([^)#:\s]+)[)#]")
 ERRORS = "docs/reference/errors.md"
 ERROR_ROW = re.compile(r"<tr>(\s*<td>((ZF\d{3}).*?)</td>(.*?)</tr>)", re.S)
@@ -23,7 +25,7 @@ LONGEST_HIGHLIGHTED = 100_000  # characters; fence.sql would take seconds to bui
 # unweighted, it would rank fence_assert_shard above fence_assert.
 WEIGHTS = {r"docs/guide/leases": 2.5,
            r"docs/\w+/(shards?|locks|delegation|citus)\.": 0.5,
-           r"docs/reference/(python|node|go|cpp)\.": 0.5,
+           r"docs/reference/(python|node|go|java|cpp)\.": 0.5,
            r"docs/(guide|reference)/": 1.5,
            r"docs/(?!internals)|examples/|README": 1,
            r"": 0.2}
@@ -65,6 +67,9 @@ def files_for(path: str, config: Any) -> Iterator[Any]:
             raise PluginError(f"{generated} is missing; `make docs` generates it")
         yield File.generated(config, path, content=f"{place.read_text('utf-8')}\n"
                                                    f"{generated.read_text('utf-8')}")
+    elif path == "docs/reference/java.md":
+        yield File.generated(config, path,
+                             content=place.read_text("utf-8").replace("Javadoc", JAVADOC, 1))
     elif path.endswith((".md", *PICTURES)):
         yield File.generated(config, path, abs_src_path=str(place))
     else:

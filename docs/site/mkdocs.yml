@@ -69,6 +69,7 @@ nav:
       - docs/guide/fastapi.md
       - docs/guide/nestjs.md
       - docs/guide/fastify.md
+      - docs/guide/spring.md
       - docs/guide/current-owner.md
   - Clients:
       - docs/guide/python.md
@@ -114,6 +115,7 @@ nav:
       - docs/reference/python.md
       - docs/reference/node.md
       - docs/reference/go.md
+      - docs/reference/java.md
       - docs/reference/cpp.md
   - Advanced:
       - docs/guide/shards.md

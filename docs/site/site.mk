@@ -10,6 +10,7 @@ docs:  ## build the manual as a site with search, in build/site
 	@$(MAKE) --no-print-directory -s client-references
 	@FENCE_REFERENCES=$(abspath $(BUILD))/docs/reference \
 	  $(MKDOCS) build -f docs/site/mkdocs.yml -d $(abspath $(BUILD))/site
+	@BUILD=$(BUILD) scripts/java javadoc $(BUILD)/site/javadoc
 	@echo 'To read it, run: python3 -m http.server -b 127.0.0.1 -d $(BUILD)/site'
 
 .PHONY: docs

@@ -11,8 +11,12 @@ import org.flywaydb.core.Flyway;
 
 class Migrators {
   static void flyway(String command, String url, Path folder, Map<String, String> settings) {
-    Flyway flyway = Flyway.configure().dataSource(url, null, null)
-        .locations("filesystem:" + folder.resolve("db/migration")).configuration(settings).load();
+    Flyway flyway =
+        Flyway.configure()
+            .dataSource(url, null, null)
+            .locations("filesystem:" + folder.resolve("db/migration"))
+            .configuration(settings)
+            .load();
     switch (command) {
       case "migrate" -> flyway.migrate();
       case "clean" -> flyway.clean();
@@ -26,14 +30,17 @@ class Migrators {
     settings.forEach(scope::addArgumentValue);
     // Otherwise Liquibase remembers, as long as the JVM runs, that a database was up to date.
     Scope.getCurrentScope().getSingleton(liquibase.changelog.FastCheckService.class).clearCache();
-    Scope.child(Scope.Attr.resourceAccessor, new DirectoryResourceAccessor(folder), () -> {
-      scope.execute();
-    });
+    Scope.child(
+        Scope.Attr.resourceAccessor,
+        new DirectoryResourceAccessor(folder),
+        () -> {
+          scope.execute();
+        });
   }
 
   public static void main(String[] arguments) throws IOException {
     BufferedReader input = new BufferedReader(new InputStreamReader(System.in));
-    for (String line; (line = input.readLine()) != null;) {
+    for (String line; (line = input.readLine()) != null; ) {
       String[] words = line.split("\t");
       Map<String, String> settings = new HashMap<>();
       for (String setting : Arrays.copyOfRange(words, 4, words.length)) {

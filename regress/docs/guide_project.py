@@ -26,6 +26,16 @@ def blocks(guide, language):
     return [body for found, body in transcript.BLOCK.findall(text) if found == language]
 
 
+def apply_diff(folder, diff):
+    heading, *lines = diff.splitlines()
+    path = folder / heading.removeprefix(" // ")
+    old, new = ("".join(f"{line[1:]}\n" for line in lines if not line.startswith(other))
+                for other in "+-")
+    before, after = path.read_text().split(old)
+    path.write_text(before + new + after)
+    return path
+
+
 class Project(contextlib.ExitStack):
     sources = "**/*.py"
     interpreter = sys.executable, "-um"

@@ -4,7 +4,7 @@ import re
 import shutil
 
 from commands import succeed
-from docs.guide_project import PROJECTS, Project, blocks
+from docs.guide_project import PROJECTS, Project, apply_diff, blocks
 from node_modules import generate_prisma, newest_node
 from pgserver import TOP
 
@@ -26,15 +26,6 @@ def new_package(folder):
 
 def compile_package(node, folder):
     succeed(node, folder / "node_modules/typescript/bin/tsc", "--project", folder)
-
-
-def apply_diff(folder, diff):
-    heading, *lines = diff.splitlines()
-    path = folder / heading.removeprefix(" // ")
-    old, new = ("".join(f"{line[1:]}\n" for line in lines if not line.startswith(other))
-                for other in "+-")
-    before, after = path.read_text().split(old)
-    path.write_text(before + new + after)
 
 
 @functools.cache

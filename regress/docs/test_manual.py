@@ -17,13 +17,14 @@ AVOIDED = re.compile(r"\b(anew|mends?|dooms|bare calls?|lapse[sd]?|under way|hol
 # client/go/test_go.py, test_readme.py, test_tutorial.py, test_testing_guide.py,
 # packages/test_container.py, test_schema_tools.py, test_sql_migrators.py, test_supabase.py,
 # test_troubleshooting.py, test_several_hosts.py, test_django_guide.py, test_fastapi_guide.py,
-# test_node_frameworks.py.
+# test_node_frameworks.py, test_spring_guide.py.
 RUN_ELSEWHERE = {"cpp.md": {"cpp", "console"}, "cli.md": {"console"}, "go.md": {"go"},
                  "tutorial.md": {"python"}, "testing.md": {"js", "yaml"},
                  "schema-tools.md": {"python", "ruby", "yaml"}, "supabase.md": {"pgsql"},
                  "troubleshooting.md": {"pgsql"}, "production.md": {"go"},
                  "django.md": {"python"}, "fastapi.md": {"python", "pgsql"},
-                 "nestjs.md": {"diff", "ts", "pgsql"}, "fastify.md": {"diff", "ts", "pgsql"}}
+                 "nestjs.md": {"diff", "ts", "pgsql"}, "fastify.md": {"diff", "ts", "pgsql"},
+                 "spring.md": {"diff", "java", "pgsql", "xml"}}
 
 
 def each(pages):

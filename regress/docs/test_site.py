@@ -152,6 +152,13 @@ def test_a_search_leads_to_the_right_page(browser, site, query, expected, among_
     assert query.lower() in browser.find_element("tag name", "article").text.lower()
 
 
+def test_the_java_reference_leads_to_the_javadoc_of_both_jars(site):
+    page = SITE / "docs/reference/java.html"
+    index = page.parent / re.search(r'href="([^"]*)">Javadoc<', page.read_text())[1]
+    for package in "fencedb", "fencedb/spring":
+        assert f'href="{package}/package-summary.html"' in index.read_text()
+
+
 @pytest.mark.long
 def test_no_page_is_wider_than_a_phone(browser, site):
     """Each page is shown in a frame without its scripts, which would double the time."""

@@ -86,9 +86,13 @@ def test_make_help_fits_one_screen():
 
 
 @pytest.mark.parametrize("path", ["package.json", "client/python/fencedb/__init__.py",
-                                  "pg_ext/fence.control"])
+                                  "pg_ext/fence.control", "docs/guide/spring.md",
+                                  "client/java/pom.xml", "client/java/core/pom.xml",
+                                  "client/java/spring-boot/pom.xml"])
 def test_every_copy_of_the_version_is_that_of_the_makefile(path):
-    copies = re.findall(r"""version(?:__)?"? ?[:=] ["'](.*)["']""", (TOP / path).read_text())
+    text = (TOP / path).read_text()
+    copies = (re.findall(r"<artifactId>fence-.*\s*<version>(\d.*)<", text)
+              or re.findall(r"""version(?:__)?"? ?[:=] ["'](.*)["']""", text))
     assert copies == make_variable("VERSION")
 
 

@@ -7,11 +7,19 @@ class WithJdbc {
     int key = 42;
     try (Connection db = DriverManager.getConnection(System.getenv("JDBC_URL"))) {
       db.setAutoCommit(false);
-      ResultSet lease = run(db, "SELECT l->>'epoch', l->>'writer' FROM fence.fence_acquire('app', ?) l", key);
+      ResultSet lease =
+          run(db, "SELECT l->>'epoch', l->>'writer' FROM fence.fence_acquire('app', ?) l", key);
       long epoch = lease.getLong(1);
       UUID writer = UUID.fromString(lease.getString(2));
       run(db, "UPDATE accounts SET balance = balance + 1 WHERE id = ? RETURNING id", key);
-      run(db, "SELECT fence.fenced_append_text('app', ?, ?, ?, ?, ?)", key, epoch, writer, 1, arguments[0]);
+      run(
+          db,
+          "SELECT fence.fenced_append_text('app', ?, ?, ?, ?, ?)",
+          key,
+          epoch,
+          writer,
+          1,
+          arguments[0]);
       db.commit();
       db.setAutoCommit(true);
       run(db, "SELECT fence.fence_renew('app', ?, ?, ?, ?)", key, epoch, writer, 60000);

@@ -1,0 +1,10 @@
+package shop;
+
+import org.springframework.stereotype.Service;
+
+@Service
+class Prices {
+  long quote(long order) {
+    return 100 * order;
+  }
+}

@@ -1,0 +1,5 @@
+CREATE TABLE invoice(id uuid PRIMARY KEY DEFAULT gen_random_uuid(), cents bigint, replica bigint, run int);
+CREATE TABLE receipt(id bigint PRIMARY KEY, cents bigint);
+CREATE TABLE relay(replica bigint);
+CREATE TABLE reminder(replica bigint);
+CREATE TABLE shedlock(name text PRIMARY KEY, lock_until timestamp, locked_at timestamp, locked_by text);
