@@ -50,7 +50,8 @@ def command_of(client, sqlite=True):
     if client == "go_pq":
         return [go_program("actor", "pq_actor", "build", "-tags=only_pq")], {"GO_DRIVER": "pq"}
     if client == "java":
-        return java_command("fencedb.Actor", CLIENTS / "java/actor"), {}
+        mutant = variant.built("java-mutant").glob("*.java")  # only in a build of patched_client.py
+        return java_command("fencedb.Actor", CLIENTS / "java/actor", *mutant), {}
     if client == "cpp":
         return [variant.built("regress/scene_actor")], {}
     flags = ["--async"] if client == "python_async" else []

@@ -51,6 +51,7 @@ def plays(*engines, group=pytest.mark.slow, without=(), first=None, also=()):
 ENGINES = "sqlite", "postgresql", "sql"
 EVERYWHERE = plays(*ENGINES)
 ON_POSTGRESQL = plays("postgresql", "sql")
+IN_JAVA = plays("postgresql", "sql", without=set(cast.HAS) - {"java"}, also={"java"})
 
 
 def holds_for(seconds, condition):

@@ -3,14 +3,11 @@ import itertools
 from types import SimpleNamespace
 
 import pytest
-from client.scenes import cast
 from client.scenes.failover_stage import PORT
 from client.scenes.fleet_stage import NEVER
-from client.scenes.scene_stage import plays
+from client.scenes.scene_stage import IN_JAVA
 from pooler import Pooler
 from program import wait_until
-
-IN_JAVA = plays("postgresql", "sql", without=set(cast.HAS) - {"java"}, also={"java"})
 
 
 @pytest.mark.parametrize("clients", [("java", "python"), ("python", "java")])

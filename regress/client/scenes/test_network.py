@@ -77,7 +77,7 @@ def test_the_error_names_a_pgxpool_of_one(stage, monkeypatch):
 @minimal
 def test_without_a_server_the_key_is_lost_and_no_call_hangs(stage):
     port, proxy = stage.proxy()
-    a = stage.actor(lease=SHORT, port=port)
+    a = stage.actor(lease=SHORT, port=port).warm_up()
     assert [a.ask("acquire k 0"), a.ask("acquire j 0")] == ["1", "1"]
     write = a.send("write j late pause").paused()
     proxy.program.freeze()

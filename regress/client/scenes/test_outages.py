@@ -169,7 +169,7 @@ def test_a_wrong_password_certificate_or_setting_ends_leaders_and_members(client
             server, client, start) as stage:
         for address, complaint in [
                 ({"host": LOOPBACK, "password": "wrong"}, "password authentication failed"),
-                (over_tls(server), "certificate"),
+                (over_tls(server), "could not be verified" if client == "java" else "certificate"),
                 (misspelt, "unrecognized configuration parameter"),
                 ({**misspelt, "host": pooler.folder, "port": pooler.port}, "unsupported startup")]:
             actor = stage.actor(late=True, **address)

@@ -4,7 +4,7 @@ import contextlib
 
 import pytest
 from client.scenes.fleet_stage import NEVER, Fleet, held_by
-from client.scenes.scene_stage import SHORT, STEADY, holds_for, minimal, plays, stage_on
+from client.scenes.scene_stage import IN_JAVA, SHORT, STEADY, holds_for, minimal, plays, stage_on
 from databases import answer, open_database
 from program import wait_until
 
@@ -289,6 +289,17 @@ def test_no_second_claim_after_one_that_went_unanswered(stage, fault):
     restore(stage)
 
     assert is_released(stage) and waits(stage, a) and not proxy("unspent")
+
+
+@IN_JAVA  # the next scene without its fleet
+def test_no_claim_for_a_lease_or_a_job(stage):
+    a = stage.actor(lease=NEVER)
+    assert a.ask("acquire k 0") == "1"
+    job = a.send("job j 1 - 0 pause").paused()
+    restore(stage)
+
+    assert [a.ask("release k"), job.go()] == ["ok", "refused"]
+    assert all(is_released(stage, key) and failover_wait_runs(stage, key) for key in "jk")
 
 
 @ON_POSTGRESQL

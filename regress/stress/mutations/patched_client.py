@@ -8,6 +8,7 @@ from commands import run
 # client: its source, and where a build has it
 SOURCES = {"python": (variant.built("python-package"), "python-package", "fencedb"),
            "node": (variant.built("node-package"), "node-package", "fencedb"),
+           "java": (variant.TOP / "client/java/core/src/main/java/fencedb", "java-mutant", ""),
            "go_pq": (variant.TOP / "client/go", "go/src/fencedb", "")}
 
 

@@ -52,6 +52,13 @@ RULES = {
                                      IN_GO),
         "unrefused": ("lease_failover_claim.go", "!o.superseded.Load()", "true", REFUSED),
         "leader or fleet": ("lease_failover_claim.go", "o.resumes &&", "", OTHER_KEYS)},
+    "java": {
+        "ZF007": ("FailoverClaim.java", "&& hasFailedOver()", "", NO_FAILOVER),
+        "trusted": ("Lease.java", "&& Clock.now() < lostAt", "", FROZEN),
+        "once": ("FailoverClaim.java", "queryOnce", "query", SECOND),
+        "unreleased": ("FailoverClaim.java", "!decided &&", "", RELEASED),
+        "unrefused": ("Lease.java", "!superseded &&", "", REFUSED),
+        "leader": ("FailoverClaim.java", "lease.leads &&", "", scene("for_a_lease_or_a_job"))},
 }
 
 

@@ -6,6 +6,7 @@ import java.io.IOException;
 import java.io.InputStreamReader;
 import java.net.URI;
 import java.nio.charset.StandardCharsets;
+import java.sql.SQLException;
 import java.sql.SQLTransientException;
 import java.time.Duration;
 import java.util.List;
@@ -37,6 +38,8 @@ final class Actor extends Handler {
   private final Map<String, Order> hangs = new ConcurrentHashMap<>();
   private final Set<Leading> leaders = ConcurrentHashMap.newKeySet();
 
+  private volatile boolean hasLoggedOutage;
+
   private Actor(String[] arguments) throws IOException {
     database = new Database(URI.create(arguments[0]));
     fence = new Fence(database::connect, Order.time(arguments[1]), arguments[2]);
@@ -45,9 +48,11 @@ final class Actor extends Handler {
   public static void main(String[] arguments) throws Exception {
     var actor = new Actor(arguments);
     LOGGER.setUseParentHandlers(false);
+    actor.database.warmUp();
     if (arguments.length == 3) {
       actor.warmUp();
     }
+    actor.database.closeIdle();
     LOGGER.addHandler(actor);
     Runtime.getRuntime().addShutdownHook(new Thread(actor::shutDown));
     Order.say("ready");
@@ -59,17 +64,22 @@ final class Actor extends Handler {
   /** A new JVM and new backends are slow, which must not cost a scene its short lease. */
   private void warmUp() throws Exception {
     Session session = fence.session;
-    try {
-      fence.key("warm-up", UUID.randomUUID().toString()).waitFor(Duration.ofSeconds(20)).acquire(owner -> {
-        if (session.timing.lease() < 10 * Timing.SECOND) {
-          session.renewals.call(() -> owner.lease().call(session.renewals, 20 * Timing.SECOND, "fence_renew"));
-          database.transaction(connection -> connection.execute("SELECT 1"));
-        }
+    if (session.timing.lease() >= 10 * Timing.SECOND) {
+      session.calls.call(() -> {
+        session.open();
+        return true;
       });
-    } catch (Refused e) {
+      return;
+    }
+    Key key = fence.key("warm-up", UUID.randomUUID().toString()).waitFor(Duration.ofSeconds(20));
+    try {
+      key.acquire(owner -> {
+        session.renewals.call(() -> owner.lease().call(session.renewals, 20 * Timing.SECOND, "fence_renew"));
+        database.transaction(connection -> connection.execute("SELECT 1"));
+      });
+    } catch (Refused | SQLException e) {
       // It was that slow.
     }
-    database.closeIdle();
   }
 
   private void shutDown() {
@@ -245,6 +255,11 @@ final class Actor extends Handler {
   /** A leader never gives up. Where the scenes' {@code lead} ends, it logs at the level ERROR. */
   @Override
   public void publish(LogRecord event) {
+    if (event.getMessage().startsWith("outage:")) {
+      hasLoggedOutage = true;
+    } else if (event.getMessage().startsWith("outage-") && !hasLoggedOutage) {
+      return; // It began during the warm-up.
+    }
     Order.say(event.getLevel() + " " + event.getMessage());
     if (event.getLevel().getName().equals("SEVERE") && !"53100".equals(Errors.state(event.getThrown()))) {
       for (Leading leading : leaders) {

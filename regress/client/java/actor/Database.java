@@ -115,13 +115,14 @@ public final class Database {
   Borrowed borrow() throws SQLException {
     for (Borrowed one = idle.poll(); one != null; one = idle.poll()) {
       if (one.raw().isValid(3)) {
+        one.hooked().setAutoCommit(true);
         return one;
       }
       one.raw().close();
     }
     Connection raw;
     try {
-      raw = DriverManager.getConnection(url + "?prepareThreshold=0&loginTimeout=10", properties);
+      raw = DriverManager.getConnection(url + "?prepareThreshold=0&loginTimeout=10&ApplicationName=pool", properties);
     } catch (SQLException e) {
       throw new SQLTransientException("the pool has no connection", e); // as HikariCP does
     }
@@ -134,12 +135,28 @@ public final class Database {
     Borrowed one = borrow();
     try {
       one.hooked().setAutoCommit(false);
+      // The driver's BEGIN needs an answer of its own, so it must not be in a request that the
+      // proxy replaces with one error.
+      one.execute("SET TRANSACTION ISOLATION LEVEL READ COMMITTED");
       statements.run(one);
       one.hooked().commit();
       idle.push(one);
+    } catch (IllegalStateException e) { // The connection is healthy, and its backend is warm.
+      one.hooked().rollback();
+      idle.push(one);
+      throw e;
     } catch (Exception e) {
       Dialer.close(one.hooked());
       throw e;
+    }
+  }
+
+  /** Loading the driver, or TLS, must not count towards the deadline of Fence's first login. */
+  void warmUp() {
+    try {
+      idle.push(borrow());
+    } catch (SQLException e) {
+      // Some scenes begin without a database.
     }
   }
 

@@ -96,7 +96,7 @@ final class Cases extends Handler {
       same(true, error.getCause() instanceof InterruptedException && Thread.interrupted());
     }).get();
     same(false, key.once(1, owner -> {}));
-    key.acquire(owner -> same(2L, owner.epoch()));
+    key.waitFor(HOUR).acquire(owner -> same(2L, owner.epoch()));
   }
 
   void testAJobDoesNotWaitForItsCaller() {
@@ -162,14 +162,15 @@ final class Cases extends Handler {
       fails(InterruptedException.class, "", () -> Thread.sleep(HOUR.toMillis()));
       interrupts.incrementAndGet();
     });
-    Owner first = owners.take();
+    until(() -> !owners.isEmpty());
+    Owner first = owners.remove();
     sql("SELECT fence.fence_depose('app', 'k')");
     same("ZF003", first.lease().verify().code());
     until(() -> !owners.isEmpty());
     same(OptionalLong.of(2), leader.epoch());
     leader.close();
     same(2, interrupts.get());
-    key.acquire(owner -> same(3L, owner.epoch()));
+    key.waitFor(HOUR).acquire(owner -> same(3L, owner.epoch()));
   }
 
   void testMaxStallIsAtLeastALease() {
