@@ -54,9 +54,7 @@ def test_a_deposed_run_does_not_count(stage):
     run = a.send("once k 1 0 pause").paused()
     stage.one("SELECT fence_depose('scene', 'k')")
 
-    # The depose evicts the run. Java never reports a COMMIT without an answer as a refusal.
-    assert run.go() in ["refused", *["unknown_outcome"] * (stage.client == "java")]
-    assert a.ask("once k 1 5000") == "ran"
+    assert [run.go(), a.ask("once k 1 5000")] == ["refused", "ran"]
     assert stage.notes() == ["1"]
 
 

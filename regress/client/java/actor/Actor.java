@@ -56,7 +56,10 @@ final class Actor extends Handler {
     LOGGER.addHandler(actor);
     Runtime.getRuntime().addShutdownHook(new Thread(actor::shutDown));
     Order.say("ready");
-    new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8)).lines().map(Order::of).forEach(actor::start);
+    new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8))
+        .lines()
+        .map(Order::of)
+        .forEach(actor::start);
     actor.kept.values().forEach(one -> one.release().run());
     System.exit(0);
   }
@@ -65,18 +68,21 @@ final class Actor extends Handler {
   private void warmUp() throws Exception {
     Session session = fence.session;
     if (session.timing.lease() >= 10 * Timing.SECOND) {
-      session.calls.call(() -> {
-        session.open();
-        return true;
-      });
+      session.calls.call(
+          () -> {
+            session.open();
+            return true;
+          });
       return;
     }
     Key key = fence.key("warm-up", UUID.randomUUID().toString()).waitFor(Duration.ofSeconds(20));
     try {
-      key.acquire(owner -> {
-        session.renewals.call(() -> owner.lease().call(session.renewals, 20 * Timing.SECOND, "fence_renew"));
-        database.transaction(connection -> connection.execute("SELECT 1"));
-      });
+      key.acquire(
+          owner -> {
+            session.renewals.call(
+                () -> owner.lease().call(session.renewals, 20 * Timing.SECOND, "fence_renew"));
+            database.transaction(connection -> connection.execute("SELECT 1"));
+          });
     } catch (Refused | SQLException e) {
       // It was that slow.
     }
@@ -88,13 +94,15 @@ final class Actor extends Handler {
   }
 
   private void start(Order order) {
-    var thread = new Thread(() -> {
-      try {
-        order.tell(("ok " + obey(order)).strip());
-      } catch (Exception e) {
-        order.fail(e);
-      }
-    });
+    var thread =
+        new Thread(
+            () -> {
+              try {
+                order.tell(("ok " + obey(order)).strip());
+              } catch (Exception e) {
+                order.fail(e);
+              }
+            });
     orders.put(order.id(), order);
     threads.put(order.id(), thread);
     thread.start();
@@ -140,20 +148,25 @@ final class Actor extends Handler {
 
   private long acquire(Key key) {
     Key.Entry entry = key.enter(Duration.ZERO).orElseThrow();
-    keep(entry.owner(), () -> {
-      try {
-        entry.close();
-      } catch (Refused e) {
-        // The order that was refused has reported it.
-      }
-    });
+    keep(
+        entry.owner(),
+        () -> {
+          try {
+            entry.close();
+          } catch (Refused e) {
+            // The order that was refused has reported it.
+          }
+        });
     return entry.owner().epoch();
   }
 
   private void keep(Owner owner, Runnable release) {
     String name = owner.lease().name.key();
     kept.put(name, new Kept(owner, Block.current(), release));
-    owner.lease().onLoss(() -> Order.say("lost " + name + " " + owner.loss().map(Refused::code).orElse("-")));
+    owner
+        .lease()
+        .onLoss(
+            () -> Order.say("lost " + name + " " + owner.loss().map(Refused::code).orElse("-")));
   }
 
   private static String rest(Owner owner, String time) throws InterruptedException {
@@ -168,14 +181,18 @@ final class Actor extends Handler {
   private void write(Kept one, Order order) throws Exception {
     one.owner().lease().check(); // The pool would wait for a server that is gone.
     try {
-      Block.runWithin(one.blocks(), () -> database.transaction(connection -> {
-        connection.insert(one.owner(), order.word(1));
-        if (order.word(2).equals("pause")) {
-          order.pause();
-        } else if (order.word(2).equals("restart")) {
-          connection.restart();
-        }
-      }));
+      Block.runWithin(
+          one.blocks(),
+          () ->
+              database.transaction(
+                  connection -> {
+                    connection.insert(one.owner(), order.word(1));
+                    if (order.word(2).equals("pause")) {
+                      order.pause();
+                    } else if (order.word(2).equals("restart")) {
+                      connection.restart();
+                    }
+                  }));
     } catch (SQLTransientException e) {
       one.owner().lease().check(); // as the end of a block does
       throw e;
@@ -183,13 +200,18 @@ final class Actor extends Handler {
   }
 
   private boolean once(Order order) throws Exception {
-    return key(order.word(0), order.word(2)).once(Long.parseLong(order.word(1)), owner -> database.transaction(connection -> {
-      connection.insert(owner, order.word(1));
-      owner.finish(connection.hooked());
-      if (order.word(3).equals("pause")) {
-        order.pause();
-      }
-    }));
+    return key(order.word(0), order.word(2))
+        .once(
+            Long.parseLong(order.word(1)),
+            owner ->
+                database.transaction(
+                    connection -> {
+                      connection.insert(owner, order.word(1));
+                      owner.finish(connection.hooked());
+                      if (order.word(3).equals("pause")) {
+                        order.pause();
+                      }
+                    }));
   }
 
   private boolean job(Order order) {
@@ -198,7 +220,7 @@ final class Actor extends Handler {
     Long interval = order.word(2).equals("-") ? null : Long.valueOf(order.word(2));
     var steps = new Steps(database, order);
     try {
-      return tick == null && interval != null
+      return (tick == null && interval != null)
           ? key.once(Duration.ofMillis(interval), steps::run)
           : key.run(new Request.Schedule(tick, interval), steps::run);
     } finally {
@@ -210,19 +232,23 @@ final class Actor extends Handler {
     String name = order.word(0);
     var leading = new Leading(order, new CompletableFuture<>());
     leaders.add(leading);
-    Leader leader = key(name, "0").leader(owner -> {
-      keep(owner, owner.lease()::release);
-      Order.say("leading " + name + " " + owner.epoch());
-      while (true) {
-        if (hangs.containsKey(name)) {
-          hang(owner, hangs.remove(name));
-        }
-        if (!order.word(1).equals("quiet")) {
-          database.transaction(connection -> connection.insert(owner, fence.session.label));
-        }
-        owner.sleep(Duration.ofMillis(50));
-      }
-    });
+    Leader leader =
+        key(name, "0")
+            .leader(
+                owner -> {
+                  keep(owner, owner.lease()::release);
+                  Order.say("leading " + name + " " + owner.epoch());
+                  while (true) {
+                    if (hangs.containsKey(name)) {
+                      hang(owner, hangs.remove(name));
+                    }
+                    if (!order.word(1).equals("quiet")) {
+                      database.transaction(
+                          connection -> connection.insert(owner, fence.session.label));
+                    }
+                    owner.sleep(Duration.ofMillis(50));
+                  }
+                });
     try (leader) {
       leading.end().join();
     } finally {
@@ -238,14 +264,16 @@ final class Actor extends Handler {
           owner.sleep(Order.time("-"));
         }
         case "stuck", "deaf" -> order.pause();
-        default -> database.transaction(connection -> {
-          connection.insert(owner, "hung");
-          if (order.word(1).equals("inside")) {
-            order.pause();
-          } else {
-            order.runSlowStatement(connection);
-          }
-        });
+        default ->
+            database.transaction(
+                connection -> {
+                  connection.insert(owner, "hung");
+                  if (order.word(1).equals("inside")) {
+                    order.pause();
+                  } else {
+                    order.runSlowStatement(connection);
+                  }
+                });
       }
     } finally {
       order.tell("woke");
@@ -261,10 +289,12 @@ final class Actor extends Handler {
       return; // It began during the warm-up.
     }
     Order.say(event.getLevel() + " " + event.getMessage());
-    if (event.getLevel().getName().equals("SEVERE") && !"53100".equals(Errors.state(event.getThrown()))) {
+    if (event.getLevel().getName().equals("SEVERE")
+        && !"53100".equals(Errors.state(event.getThrown()))) {
       for (Leading leading : leaders) {
         Order order = leading.order();
-        if (event.getMessage().contains(key(order.word(0), "0").toString()) && !order.word(1).equals("retry")) {
+        if (event.getMessage().contains(key(order.word(0), "0").toString())
+            && !order.word(1).equals("retry")) {
           leading.end().completeExceptionally(event.getThrown());
         }
       }

@@ -100,7 +100,12 @@ public final class Database {
     }
     properties.setProperty("ApplicationName", properties.getProperty("application_name", "actor"));
     properties.setProperty("assumeMinServerVersion", "15");
-    url = "jdbc:postgresql://" + host + ":" + String.join("," + host + ":", ports) + address.getPath();
+    url =
+        "jdbc:postgresql://"
+            + host
+            + ":"
+            + String.join("," + host + ":", ports)
+            + address.getPath();
   }
 
   /** For Fence itself, which must need no setting to work through a pooler. */
@@ -122,12 +127,17 @@ public final class Database {
     }
     Connection raw;
     try {
-      raw = DriverManager.getConnection(url + "?prepareThreshold=0&loginTimeout=10&ApplicationName=pool", properties);
+      raw =
+          DriverManager.getConnection(
+              url + "?prepareThreshold=0&loginTimeout=10&ApplicationName=pool", properties);
     } catch (SQLException e) {
       throw new SQLTransientException("the pool has no connection", e); // as HikariCP does
     }
-    Object source = Proxy.newProxyInstance(Database.class.getClassLoader(), new Class<?>[] {DataSource.class},
-        (proxy, method, arguments) -> method.getName().equals("getConnection") ? raw : false);
+    Object source =
+        Proxy.newProxyInstance(
+            Database.class.getClassLoader(),
+            new Class<?>[] {DataSource.class},
+            (proxy, method, arguments) -> method.getName().equals("getConnection") ? raw : false);
     return new Borrowed(raw, Fence.followOwner((DataSource) source).getConnection());
   }
 

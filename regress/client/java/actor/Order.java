@@ -23,7 +23,9 @@ record Order(String id, String verb, List<String> words, CompletableFuture<Boole
   }
 
   static Duration time(String millis) {
-    return millis.matches("\\d+") ? Duration.ofMillis(Long.parseLong(millis)) : ChronoUnit.FOREVER.getDuration();
+    return millis.matches("\\d+")
+        ? Duration.ofMillis(Long.parseLong(millis))
+        : ChronoUnit.FOREVER.getDuration();
   }
 
   String word(int index) {
@@ -47,15 +49,29 @@ record Order(String id, String verb, List<String> words, CompletableFuture<Boole
 
   void fail(Throwable thrown) {
     // The application's own statements throw the driver's errors, which Fence's table sorts.
-    FenceException error = Errors.causes(thrown).filter(FenceException.class::isInstance).map(FenceException.class::cast)
-        .findFirst().orElseGet(() -> Errors.translate(thrown));
-    String kind = switch (error.getClass().getSimpleName()) {
-      case "Refused" -> Errors.causes(thrown).anyMatch(error::equals) ? "refused" : "unnoticed_refusal";
-      case "Contended" -> "contended";
-      case "Unavailable" -> "connection_lost";
-      default -> "08007".equals(error.code()) ? "unknown_outcome"
-          : error.getCause() instanceof InterruptedException ? "cancelled" : "other";
-    };
-    tell("error " + kind + " " + Objects.toString(error.code(), "-") + " " + Text.escaped(error.getMessage()));
+    FenceException error =
+        Errors.causes(thrown)
+            .filter(FenceException.class::isInstance)
+            .map(FenceException.class::cast)
+            .findFirst()
+            .orElseGet(() -> Errors.translate(thrown));
+    String kind =
+        switch (error.getClass().getSimpleName()) {
+          case "Refused" ->
+              Errors.causes(thrown).anyMatch(error::equals) ? "refused" : "unnoticed_refusal";
+          case "Contended" -> "contended";
+          case "Unavailable" -> "connection_lost";
+          default ->
+              "08007".equals(error.code())
+                  ? "unknown_outcome"
+                  : error.getCause() instanceof InterruptedException ? "cancelled" : "other";
+        };
+    tell(
+        "error "
+            + kind
+            + " "
+            + Objects.toString(error.code(), "-")
+            + " "
+            + Text.escaped(error.getMessage()));
   }
 }

@@ -53,14 +53,16 @@ final class Steps {
     switch (step) {
       case "pause" -> order.pause();
       case "]" -> {} // after a failure
-      case "own[" -> database.transaction(own -> {
-        connections.put("o", own);
-        try {
-          takeUntil("]");
-        } finally {
-          connections.remove("o");
-        }
-      });
+      case "own[" ->
+          database.transaction(
+              own -> {
+                connections.put("o", own);
+                try {
+                  takeUntil("]");
+                } finally {
+                  connections.remove("o");
+                }
+              });
       case "own-open" -> {
         take("begin", "o");
         take("insert", "o");

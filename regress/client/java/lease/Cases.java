@@ -51,7 +51,8 @@ final class Cases extends Handler {
     this.url = url;
     fence = new Fence(this::connect, HOUR, null);
     key = fence.key("app", "k");
-    threads = (ExecutorService) Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
+    threads =
+        (ExecutorService) Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
   }
 
   public static void main(String[] arguments) throws Exception {
@@ -65,7 +66,8 @@ final class Cases extends Handler {
       try (one.fence) {
         Cases.class.getDeclaredMethod(words[0]).invoke(one);
       } catch (InvocationTargetException e) {
-        result = Text.escaped(e.getCause() + Arrays.toString(e.getCause().getStackTrace()) + one.log);
+        result =
+            Text.escaped(e.getCause() + Arrays.toString(e.getCause().getStackTrace()) + one.log);
       }
       LOGGER.removeHandler(one);
       System.out.println(result);
@@ -76,11 +78,16 @@ final class Cases extends Handler {
     var inside = new AtomicInteger();
     List<Future<?>> calls = new ArrayList<>();
     for (int i = 0; i < 150; i++) {
-      calls.add(threads.submit(() -> key.waitFor(HOUR).acquire(owner -> {
-        same(1, inside.incrementAndGet());
-        Thread.yield();
-        inside.decrementAndGet();
-      })));
+      calls.add(
+          threads.submit(
+              () ->
+                  key.waitFor(HOUR)
+                      .acquire(
+                          owner -> {
+                            same(1, inside.incrementAndGet());
+                            Threads.pause(Timing.MILLISECOND);
+                            inside.decrementAndGet();
+                          })));
     }
     for (int i = 0; i < calls.size(); i += 2) {
       calls.get(i).get(60, TimeUnit.SECONDS);
@@ -90,65 +97,106 @@ final class Cases extends Handler {
   }
 
   void testAnInterruptEndsAWaitButNotAMarkOrRelease() throws Exception {
-    threads.submit(() -> {
-      same(true, key.once(1, owner -> Thread.currentThread().interrupt()));
-      var error = fails(FenceException.class, "interrupted", () -> key.acquire(owner -> {}));
-      same(true, error.getCause() instanceof InterruptedException && Thread.interrupted());
-    }).get();
+    threads
+        .submit(
+            () -> {
+              same(true, key.once(1, owner -> Thread.currentThread().interrupt()));
+              var error =
+                  fails(FenceException.class, "interrupted", () -> key.acquire(owner -> {}));
+              same(true, error.getCause() instanceof InterruptedException && Thread.interrupted());
+            })
+        .get();
     same(false, key.once(1, owner -> {}));
     key.waitFor(HOUR).acquire(owner -> same(2L, owner.epoch()));
   }
 
   void testAJobDoesNotWaitForItsCaller() {
-    key.acquire(owner -> fails(Contended.class, ":" + ProcessHandle.current().pid(), () -> key.waitFor(HOUR).once(1, job -> {})));
+    key.acquire(
+        owner ->
+            fails(
+                Contended.class,
+                ":" + ProcessHandle.current().pid(),
+                () -> key.waitFor(HOUR).once(1, job -> {})));
   }
 
   void testCloseEndsWaitsAndLetsWorkFinishAndLeavesNothing() throws Exception {
     Leader leader = fence.key("app", "led").leader(owner -> Thread.sleep(HOUR.toMillis()));
     until(leader::isLeader);
     List<Future<?>> closing = new ArrayList<>();
-    same(true, key.once(1, owner -> {
-      Future<?> waiter = threads.submit(() -> key.waitFor(HOUR).acquire(other -> {}));
-      until(() -> sql("SELECT max(position) FROM fence.fence_candidates").equals("1"));
-      closing.add(threads.submit(fence::close));
-      fails(ExecutionException.class, "Fence is closed", waiter::get);
-      until(() -> !leader.isLeader());
-      fails(TimeoutException.class, "", () -> closing.get(0).get(300, TimeUnit.MILLISECONDS));
-    }));
+    same(
+        true,
+        key.once(
+            1,
+            owner -> {
+              Future<?> waiter = threads.submit(() -> key.waitFor(HOUR).acquire(other -> {}));
+              until(() -> sql("SELECT max(position) FROM fence.fence_candidates").equals("1"));
+              closing.add(threads.submit(fence::close));
+              fails(ExecutionException.class, "Fence is closed", waiter::get);
+              until(() -> !leader.isLeader());
+              fails(
+                  TimeoutException.class, "", () -> closing.get(0).get(300, TimeUnit.MILLISECONDS));
+            }));
     closing.get(0).get(60, TimeUnit.SECONDS);
 
     fails(Unavailable.class, "closed", () -> key.acquire(owner -> {}));
     fails(Unavailable.class, "closed", () -> key.leader(owner -> {}));
-    until(() -> logged("not-released") > 0 || sql("SELECT count(*) FROM fence.fence_candidates").equals("0"));
-    until(() -> sql("SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND application_name ~ 'JDBC'").equals("1"));
-    until(() -> Thread.getAllStackTraces().keySet().stream().noneMatch(thread -> thread.getName().startsWith("fence-")));
+    until(
+        () ->
+            logged("not-released") > 0
+                || sql("SELECT count(*) FROM fence.fence_candidates").equals("0"));
+    until(
+        () ->
+            sql("SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND"
+                    + " application_name ~ 'JDBC'")
+                .equals("1"));
+    until(
+        () ->
+            Thread.getAllStackTraces().keySet().stream()
+                .noneMatch(thread -> thread.getName().startsWith("fence-")));
   }
 
   void testCloseTakesTheKeyFromWorkAfterOneLease() throws Exception {
-    until(() -> { // A pause of the machine loses the key for another reason.
-      var brief = new Fence(this::connect, SHORT, null);
-      try (Key.Entry entry = brief.key("app", "k").waitFor(HOUR).enter(Duration.ZERO).orElseThrow()) {
-        long began = System.nanoTime();
-        threads.submit(brief::close).get();
-        same(true, System.nanoTime() - began >= SHORT.toNanos());
-        return entry.owner().loss().orElseThrow().getMessage().contains("close()")
-            && sql("SELECT count(*) FROM fence.fence_leases").equals("0");
-      }
-    });
+    until(
+        () -> { // A pause of the machine loses the key for another reason.
+          var brief = new Fence(this::connect, SHORT, null);
+          try (Key.Entry entry =
+              brief.key("app", "k").waitFor(HOUR).enter(Duration.ZERO).orElseThrow()) {
+            long began = System.nanoTime();
+            threads.submit(brief::close).get();
+            same(true, System.nanoTime() - began >= SHORT.toNanos());
+            return entry.owner().loss().orElseThrow().getMessage().contains("close()")
+                && sql("SELECT count(*) FROM fence.fence_leases").equals("0");
+          }
+        });
   }
 
   void testALeaderOutlastsFinalErrorsAndKeepsItsKeyAfterItsWork() throws Exception {
     var logins = new AtomicInteger();
     var terms = new AtomicInteger();
-    Fence.Connector connector = () -> logins.getAndIncrement() == 0 ? DriverManager.getConnection("jdbc:none") : connect();
+    Fence.Connector connector =
+        () -> logins.getAndIncrement() == 0 ? DriverManager.getConnection("jdbc:none") : connect();
     try (var brief = new Fence(connector, SHORT, null)) {
-      Leader leader = brief.key("app", "k").maxStall(SHORT).leader(owner -> {
-        if (terms.incrementAndGet() == 1) {
-          throw new AssertionError("a bug");
-        }
-      });
-      until(() -> sql("SELECT count(*) FROM fence.fence_candidates WHERE position = 0 AND since < now() - interval '4.5 s'").equals("1"));
-      same(List.of(1L, 1L, 0L), List.of(logged("work-failed.*No suitable driver"), logged("work-failed.*a bug"), logged("stalled")));
+      Leader leader =
+          brief
+              .key("app", "k")
+              .maxStall(SHORT)
+              .leader(
+                  owner -> {
+                    if (terms.incrementAndGet() == 1) {
+                      throw new AssertionError("a bug");
+                    }
+                  });
+      until(
+          () ->
+              sql("SELECT count(*) FROM fence.fence_candidates WHERE position = 0 AND since < now()"
+                      + " - interval '4.5 s'")
+                  .equals("1"));
+      same(
+          List.of(1L, 1L, 0L),
+          List.of(
+              logged("work-failed.*No suitable driver"),
+              logged("work-failed.*a bug"),
+              logged("stalled")));
       leader.close();
       same(OptionalLong.empty(), leader.epoch());
     }
@@ -157,11 +205,13 @@ final class Cases extends Handler {
   void testALossAndCloseInterruptALeader() throws Exception {
     var owners = new LinkedBlockingQueue<Owner>();
     var interrupts = new AtomicInteger();
-    Leader leader = key.leader(owner -> {
-      owners.add(owner);
-      fails(InterruptedException.class, "", () -> Thread.sleep(HOUR.toMillis()));
-      interrupts.incrementAndGet();
-    });
+    Leader leader =
+        key.leader(
+            owner -> {
+              owners.add(owner);
+              fails(InterruptedException.class, "", () -> Thread.sleep(HOUR.toMillis()));
+              interrupts.incrementAndGet();
+            });
     until(() -> !owners.isEmpty());
     Owner first = owners.remove();
     sql("SELECT fence.fence_depose('app', 'k')");
@@ -180,12 +230,16 @@ final class Cases extends Handler {
   void testNoTracerSeesTheWriter() throws Exception {
     try (var traced = new Fence(() -> trace(Connection.class, connect()), SHORT, null)) {
       var writers = new CopyOnWriteArrayList<String>();
-      Leader leader = traced.key("app", "\"k\\\n'").leader(owner -> writers.add(owner.lease().writer.text));
+      Leader leader =
+          traced.key("app", "\"k\\\n'").leader(owner -> writers.add(owner.lease().writer.text));
       until(() -> logged("fence_renew_many") > 0 && leader.isLeader() && !writers.isEmpty());
       leader.close();
       until(() -> logged("fence_release.*'app'") > 0);
       for (String writer : writers) {
-        same(0L, logged(writer + "|" + HexFormat.of().formatHex(writer.getBytes(StandardCharsets.UTF_8))));
+        same(
+            0L,
+            logged(
+                writer + "|" + HexFormat.of().formatHex(writer.getBytes(StandardCharsets.UTF_8))));
       }
       same(0L, logged("ZF0|22P02"));
     }
@@ -194,7 +248,8 @@ final class Cases extends Handler {
   void testAttemptsToConnectThatHangAreSpacedButNotCapped() throws Exception {
     var starts = new CopyOnWriteArrayList<Long>();
     var end = new CompletableFuture<Connection>();
-    Fence.Connector connector = () -> starts.add(System.nanoTime()) && starts.size() <= 3 ? end.join() : connect();
+    Fence.Connector connector =
+        () -> starts.add(System.nanoTime()) && starts.size() <= 3 ? end.join() : connect();
     try (var brief = new Fence(connector, SHORT, null)) {
       until(brief.key("app", "k").leader(owner -> {})::isLeader);
       same(true, starts.get(3) - starts.get(2) >= 7 * Timing.SECOND); // 6 s at most without it
@@ -233,15 +288,21 @@ final class Cases extends Handler {
 
   /** Logs what a tracer can print: each call's arguments, and the driver's statement. */
   private <T> T trace(Class<T> type, T target) {
-    return type.cast(Proxy.newProxyInstance(Cases.class.getClassLoader(), new Class<?>[] {type}, (proxy, method, arguments) -> {
-      log.add(target + Arrays.deepToString(arguments));
-      try {
-        Object result = method.invoke(target, arguments);
-        return method.getName().equals("prepareStatement") ? trace(PreparedStatement.class, (PreparedStatement) result) : result;
-      } catch (InvocationTargetException e) {
-        throw e.getCause();
-      }
-    }));
+    return type.cast(
+        Proxy.newProxyInstance(
+            Cases.class.getClassLoader(),
+            new Class<?>[] {type},
+            (proxy, method, arguments) -> {
+              log.add(target + Arrays.deepToString(arguments));
+              try {
+                Object result = method.invoke(target, arguments);
+                return method.getName().equals("prepareStatement")
+                    ? trace(PreparedStatement.class, (PreparedStatement) result)
+                    : result;
+              } catch (InvocationTargetException e) {
+                throw e.getCause();
+              }
+            }));
   }
 
   private Connection connect() throws SQLException {
@@ -249,7 +310,8 @@ final class Cases extends Handler {
   }
 
   private String sql(String query) throws SQLException {
-    try (Connection connection = connect(); ResultSet rows = connection.createStatement().executeQuery(query)) {
+    try (Connection connection = connect();
+        ResultSet rows = connection.createStatement().executeQuery(query)) {
       rows.next();
       return String.valueOf(rows.getString(1));
     }

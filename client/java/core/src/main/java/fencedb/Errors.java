@@ -72,7 +72,10 @@ final class Errors {
           ? REFUSED_BY_POOLER.matcher(describe(error)).find()
           : !(is(BROKEN, state) || is(TRANSIENT, state) || state.equals("XX000"));
     }
-    if (state.equals("08006") && causes(error).anyMatch(e -> e instanceof GeneralSecurityException || e instanceof FileNotFoundException)) {
+    if (state.equals("08006")
+        && causes(error)
+            .anyMatch(
+                e -> e instanceof GeneralSecurityException || e instanceof FileNotFoundException)) {
       return true; // a certificate
     }
     return switch (state) {

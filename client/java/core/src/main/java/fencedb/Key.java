@@ -77,7 +77,8 @@ public final class Key {
    * @param work what to do as the owner
    * @throws E if the work throws it
    * @throws Contended if the key is not free within the wait
-   * @throws Refused if the loss of the key has failed the work or one of its calls, even a call whose error the work has caught
+   * @throws Refused if the loss of the key has failed the work or one of its calls, even a call
+   *     whose error the work has caught
    * @throws Unavailable if the database cannot be used
    */
   public <E extends Throwable> void acquire(Work<E> work) throws E {
