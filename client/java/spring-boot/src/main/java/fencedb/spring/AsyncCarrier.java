@@ -8,6 +8,7 @@ import org.jspecify.annotations.Nullable;
 import org.springframework.aop.Advisor;
 import org.springframework.aop.ProxyMethodInvocation;
 import org.springframework.aop.framework.Advised;
+import org.springframework.aop.framework.AopInfrastructureBean;
 import org.springframework.aop.framework.AopProxyUtils;
 import org.springframework.aop.support.DefaultPointcutAdvisor;
 import org.springframework.beans.factory.config.BeanPostProcessor;
@@ -20,7 +21,7 @@ import org.springframework.scheduling.annotation.AsyncAnnotationAdvisor;
  *
  * <p>This post-processor has no order, so it runs after the one that adds Spring's advisor.
  */
-final class AsyncCarrier implements BeanPostProcessor {
+final class AsyncCarrier implements BeanPostProcessor, AopInfrastructureBean {
   private static final String ATTRIBUTE = AsyncCarrier.class.getName();
   private static final MethodInterceptor CAPTURE =
       call -> {

@@ -3,39 +3,66 @@ package fencedb.spring;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Method;
+import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import org.springframework.aop.support.AopUtils;
+import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.core.MethodIntrospector;
-import org.springframework.core.env.Environment;
+import org.springframework.core.PriorityOrdered;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
 
 /** Fails the creation of a bean whose {@link Fenced} method is invalid or would run unfenced. */
-final class BeanChecks implements BeanPostProcessor {
-  private final Environment environment;
-  private final Set<Class<?>> passed = ConcurrentHashMap.newKeySet();
+final class BeanChecks implements BeanPostProcessor, PriorityOrdered, SmartInitializingSingleton {
+  private final ConfigurableApplicationContext context;
+  private final Map<Class<?>, Set<Method>> checked = new ConcurrentHashMap<>();
+  private final Map<String, Method> needProxies = new ConcurrentHashMap<>();
 
-  BeanChecks(Environment environment) {
-    this.environment = environment;
+  BeanChecks(ConfigurableApplicationContext context) {
+    this.context = context;
+  }
+
+  @Override
+  public int getOrder() {
+    return HIGHEST_PRECEDENCE;
   }
 
   @Override
   public Object postProcessBeforeInitialization(Object bean, String name) {
-    Class<?> type = ClassUtils.getUserClass(bean);
-    if (!passed.contains(type)) {
-      Set<Method> fenced =
-          MethodIntrospector.selectMethods(
-              type, (ReflectionUtils.MethodFilter) FencedMethod::isFenced);
-      for (Method method : fenced) {
-        var unused = new FencedMethod(method, type, environment);
-      }
-      if (!fenced.isEmpty()) {
-        checkCalls(type);
-      }
-      passed.add(type);
+    for (Method method : checked.computeIfAbsent(ClassUtils.getUserClass(bean), this::check)) {
+      needProxies.put(name, method);
     }
     return bean;
+  }
+
+  @Override
+  public void afterSingletonsInstantiated() {
+    needProxies.forEach(
+        (name, method) -> {
+          Object bean = context.getBeanFactory().getSingleton(name);
+          if (bean != null && !AopUtils.isAopProxy(bean)) {
+            throw FencedMethod.unusable(
+                method,
+                "Spring has not proxied its bean; if a BeanPostProcessor needs it, inject it with"
+                    + " @Lazy");
+          }
+        });
+  }
+
+  private Set<Method> check(Class<?> type) {
+    Set<Method> fenced =
+        MethodIntrospector.selectMethods(
+            type, (ReflectionUtils.MethodFilter) FencedMethod::isFenced);
+    for (Method method : fenced) {
+      var unused = new FencedMethod(method, type, context.getEnvironment());
+    }
+    if (!fenced.isEmpty()) {
+      checkCalls(type);
+    }
+    return fenced;
   }
 
   private static void checkCalls(Class<?> type) {

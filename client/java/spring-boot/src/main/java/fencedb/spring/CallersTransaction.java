@@ -24,10 +24,12 @@ final class CallersTransaction {
     for (Object resource : TransactionSynchronizationManager.getResourceMap().values()) {
       if (resource instanceof ConnectionHolder holder && holder.getConnectionHandle() != null) {
         try {
-          // Spring also binds a connection of any other DataSource that the caller has used.
-          if (!holder.getConnection().getAutoCommit()) {
-            Assert.state(Fence.enlist(holder.getConnection()), ELSEWHERE);
+          if (Fence.enlist(holder.getConnection())) {
             enlisted = true;
+          } else {
+            // Spring also binds the connection of a DataSource that takes no part in the
+            // transaction.
+            Assert.state(holder.getConnection().getAutoCommit(), ELSEWHERE);
           }
         } catch (SQLException e) {
           throw new UncategorizedSQLException("fencing the caller's transaction", null, e);

@@ -74,8 +74,8 @@ public final class FenceAutoConfiguration {
   }
 
   @Bean
-  static BeanChecks fenceBeanChecks(Environment environment) {
-    return new BeanChecks(environment);
+  static BeanChecks fenceBeanChecks(ConfigurableApplicationContext context) {
+    return new BeanChecks(context);
   }
 
   @Bean

@@ -1,0 +1,72 @@
+package shop;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import fencedb.Fence;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.Function;
+import org.springframework.boot.SpringBootVersion;
+
+final class AsyncCases extends Cases {
+  private final Shop.Mailer mailer = shop.getBean(Shop.Mailer.class);
+
+  @Case
+  void anAsyncCallIsFencedAndKeepsItsDecorator() {
+    int before = Shop.DECORATED.get();
+    assertFenced(
+        billing::run, name -> assertThat(mailer.send(() -> save(name)).join()).isEqualTo("sent"));
+    assertThat(Shop.DECORATED).hasValue(before + 3);
+  }
+
+  @Case
+  void anExecutorsThreadKeepsNoOwner() {
+    billing.run(() -> assertThat(mailer.hasOwner().join()).isTrue());
+    assertThat(mailer.hasOwner().join()).isFalse();
+  }
+
+  @Case
+  void anAsyncCallOutlivesItsBlockOnlyIfUnfenced() throws Exception {
+    var ended = new AtomicBoolean();
+    Function<String, CompletableFuture<String>> later =
+        name ->
+            mailer.send(
+                () -> {
+                  waitUntil(ended::get);
+                  save(name);
+                });
+    var calls =
+        billing.call(
+            "k", () -> List.of(later.apply("late"), Fence.unfenced(() -> later.apply("free"))));
+    ended.set(true);
+    calls.get(1).join();
+    assertCausedByRefusal(calls.get(0)::join);
+    assertThatThrownBy(calls.get(0)::join).hasMessageContaining("unfenced");
+    assertThat(Admin.stored()).containsExactly("free");
+  }
+
+  @Case
+  void anAsyncMethodTakesItsKeyOnItsOwnThread() {
+    assertThat(mailer.sendAsOwner(() -> save("first")).join()).isEqualTo("sent");
+    waitForRelease();
+    assertCausedByRefusal(
+        mailer.sendAsOwner(
+                () -> {
+                  Admin.depose();
+                  save("late");
+                })
+            ::join);
+    assertThat(Admin.stored()).containsExactly("first");
+  }
+
+  @Case
+  void theNewerBootRunsOnVirtualThreads() {
+    var thread = new AtomicReference<String>();
+    mailer.send(() -> thread.set(Thread.currentThread().toString())).join();
+    assertThat(thread.get().startsWith("VirtualThread"))
+        .isEqualTo(SpringBootVersion.getVersion().startsWith("4."));
+  }
+}

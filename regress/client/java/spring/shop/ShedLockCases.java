@@ -1,0 +1,104 @@
+package shop;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import fencedb.Fence;
+import fencedb.spring.FenceLockProvider;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.concurrent.CompletableFuture;
+import net.javacrumbs.shedlock.core.LockConfiguration;
+import net.javacrumbs.shedlock.core.LockProvider;
+import net.javacrumbs.shedlock.core.SimpleLock;
+import net.javacrumbs.shedlock.provider.jdbctemplate.JdbcTemplateLockProvider;
+
+final class ShedLockCases extends Cases {
+  private static final Duration LONG = Duration.ofMinutes(10);
+
+  private final LockProvider former = new JdbcTemplateLockProvider(jdbc);
+  private final LockProvider both = new FenceLockProvider(shop.getBean(Fence.class), former);
+
+  private static LockConfiguration lock() {
+    return new LockConfiguration(Instant.now(), "k", LONG, Duration.ZERO);
+  }
+
+  @Case
+  void shedLocksTaskIsFenced() {
+    assertFenced(billing::locked, this::save);
+  }
+
+  @Case
+  void shedLockSkipsABusyKeyQuietly() {
+    Admin.occupy("shedlock", "k");
+    assertThat(warningsOf(() -> billing.locked(() -> save("a"))))
+        .noneMatch(line -> line.contains("skipped"));
+    assertThat(Admin.stored()).isEmpty();
+  }
+
+  @Case
+  void shedLockWarnsInAFailoverWait() {
+    Admin.duringFailoverWait(
+        () ->
+            assertThat(warningsOf(() -> billing.locked(() -> save("a"))))
+                .anyMatch(line -> line.contains("skipped") && line.contains("failover")));
+    assertThat(Admin.stored()).isEmpty();
+  }
+
+  @Case
+  void lockAtLeastForCountsEvenARunThatIsLost() {
+    assertCausedByRefusal(
+        () ->
+            billing.lockedRarely(
+                () -> {
+                  Admin.depose();
+                  save("late");
+                }));
+    billing.lockedRarely(() -> save("again"));
+    assertThat(Admin.stored()).isEmpty();
+  }
+
+  @Case
+  void shedLockFencesACallersLateFlush() {
+    assertCallerIsFenced(billing::locked);
+  }
+
+  @Case
+  void shedLockRefusesATransactionOnAnotherDataSource() {
+    assertOtherTransactionIsRefused(billing::locked);
+  }
+
+  @Case
+  void aLockCanBeExtendedUntilItIsLost() {
+    SimpleLock held =
+        both.lock(lock()).orElseThrow().extend(Duration.ofDays(9), Duration.ZERO).orElseThrow();
+    assertThat(Admin.ask("SELECT name FROM shedlock WHERE lock_until > now() + '7 days'"))
+        .hasSize(1);
+    Admin.depose();
+    assertCausedByRefusal(() -> save("late"));
+    assertThat(held.extend(LONG, Duration.ZERO)).isEmpty();
+    assertCausedByRefusal(held::unlock);
+    former.lock(lock()).orElseThrow().unlock();
+  }
+
+  @Case
+  void aLockCanBeUnlockedOnAnotherThread() {
+    CompletableFuture.runAsync(shop.getBean(LockProvider.class).lock(lock()).orElseThrow()::unlock)
+        .join();
+    save("outside");
+    assertThat(Admin.stored()).containsExactly("outside");
+  }
+
+  @Case
+  void theFormerProvidersLockIsTakenToo() {
+    SimpleLock old = former.lock(lock()).orElseThrow();
+    assertThat(both.lock(lock())).isEmpty();
+    old.unlock();
+    SimpleLock held = both.lock(lock()).orElseThrow();
+    assertThat(Fence.unfenced(() -> former.lock(lock()))).isEmpty();
+    held.unlock();
+    waitForRelease();
+    Admin.occupy("shedlock", "k");
+    assertThat(both.lock(lock())).isEmpty();
+    assertThat(former.lock(lock())).isPresent();
+  }
+}

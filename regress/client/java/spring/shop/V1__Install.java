@@ -1,0 +1,24 @@
+package shop;
+
+import fencedb.Fence;
+import java.sql.SQLException;
+import java.sql.Statement;
+import org.flywaydb.core.api.migration.BaseJavaMigration;
+import org.flywaydb.core.api.migration.Context;
+
+final class V1__Install extends BaseJavaMigration {
+  @Override
+  public void migrate(Context context) throws SQLException {
+    try (Statement statement = context.getConnection().createStatement()) {
+      if (System.getProperty("edition").equals("sql")) {
+        Fence.install(context.getConnection());
+        statement.execute("SELECT fence.fence_config('evict_after', 100)");
+      }
+      statement.execute("CREATE TABLE login (name text)");
+      statement.execute("CREATE TABLE invoice (name text PRIMARY KEY)");
+      statement.execute(
+          "CREATE TABLE shedlock (name text PRIMARY KEY, lock_until timestamp, locked_at timestamp,"
+              + " locked_by text)");
+    }
+  }
+}

@@ -1,0 +1,87 @@
+"""Real Spring Boot applications. One JVM for each Boot runs all that is marked @Case or @Fails in
+shop/, and each is reported as a test."""
+import contextlib
+import json
+import re
+from pathlib import Path
+
+import pytest
+from commands import succeed
+from java_programs import CLIENT, QUICK_START, class_path, java_command, jdbc_url, jdk_tool
+from pghost import free_port
+from pgserver import TOP, Server
+from sql_edition import INSTALLER, SqlServer
+
+pytestmark = [pytest.mark.java, pytest.mark.expects_in_log("fence terminated process")]
+
+SHOP = Path(__file__).parent / "shop"
+CASES = [name for file in sorted(SHOP.glob("*Cases.java"))
+         for name in re.findall(r"@(?:Case\s+void|Fails.*\s+static class) (\w+)", file.read_text())]
+# What Boot's starters for JDBC and Flyway bring, and the tests' own access to the server.
+BARE = re.compile(r"""(spring-(aop|beans|context|core|expression|jcl|jdbc|tx)
+    | spring-boot(-autoconfigure|-flyway|-jdbc|-persistence|-sql|-transaction)?
+    | HikariCP | postgresql | commons-logging | slf4j-api | micrometer-(commons|observation)
+    | jspecify | (flyway|jackson|jakarta.annotation|junixsocket)-.*)-\d""", re.VERBOSE)
+
+
+def command(main, boot, options, keep=lambda jar: True):
+    """Both Boots run the same classes, which are compiled against the older."""
+    *_, path, _ = java_command(main, SHOP, libraries="boot3")
+    folders = [one for one in path.split(":") if Path(one).is_dir()]
+    jars = [jar for jar in class_path(boot).split(":") if keep(Path(jar).name)]
+    return [jdk_tool("java", boot), *QUICK_START, *options, "-cp", ":".join(folders + jars), main]
+
+
+@contextlib.contextmanager
+def database(edition):
+    """Yields the JVM's options. The application installs the SQL edition itself."""
+    with contextlib.ExitStack() as stack:
+        if edition == "sql":
+            server = stack.enter_context(SqlServer(tcp_port=free_port()))
+            name = stack.enter_context(server.database(install=False))
+        else:
+            server, name = stack.enter_context(Server(tcp_port=free_port())), "fence"
+            server.sql(f"""CREATE ROLE {INSTALLER} LOGIN;
+                           SELECT fence.fence_grant_writer('{INSTALLER}');
+                           ALTER DATABASE fence SET fence.evict_after = 100;
+                           GRANT CREATE ON SCHEMA public TO {INSTALLER}""")
+        server.sql(f"ALTER ROLE {INSTALLER} PASSWORD 'secret'")
+        yield [f"-Dedition={edition}", f"-Dadmin={jdbc_url(server.dsn(dbname=name))}",
+               f"-Dspring.datasource.url=jdbc:postgresql://127.0.0.1:{server.port}/{name}",
+               f"-Dspring.datasource.username={INSTALLER}", "-Dspring.datasource.password=secret"]
+
+
+@pytest.fixture(scope="module", params=[("boot3", "extension"), ("boot4", "sql")], ids="-".join)
+def outcomes(request, tmp_path_factory):
+    """A folder with a file for each case."""
+    (boot, edition), folder = request.param, tmp_path_factory.mktemp("spring")
+    with database(edition) as options:
+        options += [f"-Dspring.threads.virtual.enabled={boot == 'boot4'}",
+                    f"-Ddurations={TOP}/regress/conformance/vectors/durations.json"]
+        succeed(*command("shop.Cases", boot, options), folder)
+    assert sorted(file.name for file in folder.iterdir()) == sorted(CASES)
+    return folder
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_case(outcomes, case):
+    outcome = (outcomes / case).read_text()
+    if outcome != "passed":
+        pytest.fail(outcome, pytrace=False)
+
+
+@pytest.mark.parametrize("boot", ["boot3", "boot4"])
+def test_one_annotation_is_enough_without_aspectj_jpa_or_shedlock(boot):
+    with database("sql") as options:
+        output = succeed(*command("shop.Bare", boot, options, BARE.match))
+    assert "refused with ZF003, and stored [before]" in output
+
+
+def test_the_metadata_has_every_property_with_its_default():
+    main = CLIENT / "spring-boot/src/main"
+    source = (main / "java/fencedb/spring/FenceProperties.java").read_text()
+    bound = {"fence." + re.sub("([A-Z])", r"-\1", name).lower(): default
+             for default, name in re.findall(r'(?:\("(\w*)"\) )?String (\w+)', source)}
+    file = main / "resources/META-INF/spring-configuration-metadata.json"
+    described = json.loads(file.read_text())["properties"]
+    assert {one["name"]: one.get("defaultValue", "") for one in described} == bound
