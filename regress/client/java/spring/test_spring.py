@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from commands import succeed
-from java_programs import CLIENT, QUICK_START, class_path, java_command, jdbc_url, jdk_tool
+from java_programs import CLIENT, QUICK_START, class_path, java_command, jdk_tool
 from pghost import free_port
 from pgserver import TOP, Server
 from sql_edition import INSTALLER, SqlServer
@@ -17,11 +17,11 @@ pytestmark = [pytest.mark.java, pytest.mark.expects_in_log("fence terminated pro
 SHOP = Path(__file__).parent / "shop"
 CASES = [name for file in sorted(SHOP.glob("*Cases.java"))
          for name in re.findall(r"@(?:Case\s+void|Fails.*\s+static class) (\w+)", file.read_text())]
-# What Boot's starters for JDBC and Flyway bring, and the tests' own access to the server.
+# What Boot's starters for JDBC and Flyway bring.
 BARE = re.compile(r"""(spring-(aop|beans|context|core|expression|jcl|jdbc|tx)
     | spring-boot(-autoconfigure|-flyway|-jdbc|-persistence|-sql|-transaction)?
     | HikariCP | postgresql | commons-logging | slf4j-api | micrometer-(commons|observation)
-    | jspecify | (flyway|jackson|jakarta.annotation|junixsocket)-.*)-\d""", re.VERBOSE)
+    | jspecify | (flyway|jackson|jakarta.annotation)-.*)-\d""", re.VERBOSE)
 
 
 def command(main, boot, options, keep=lambda jar: True):
@@ -45,9 +45,11 @@ def database(edition):
                            SELECT fence.fence_grant_writer('{INSTALLER}');
                            ALTER DATABASE fence SET fence.evict_after = 100;
                            GRANT CREATE ON SCHEMA public TO {INSTALLER}""")
-        server.sql(f"ALTER ROLE {INSTALLER} PASSWORD 'secret'")
-        yield [f"-Dedition={edition}", f"-Dadmin={jdbc_url(server.dsn(dbname=name))}",
-               f"-Dspring.datasource.url=jdbc:postgresql://127.0.0.1:{server.port}/{name}",
+        server.sql(f"""ALTER ROLE {INSTALLER} PASSWORD 'secret';
+                       CREATE ROLE admin SUPERUSER LOGIN PASSWORD 'secret'""")
+        url = f"jdbc:postgresql://127.0.0.1:{server.port}/{name}"
+        yield [f"-Dedition={edition}", f"-Dadmin={url}?user=admin&password=secret",
+               f"-Dspring.datasource.url={url}",
                f"-Dspring.datasource.username={INSTALLER}", "-Dspring.datasource.password=secret"]
 
 
