@@ -80,7 +80,8 @@ def built_application(provider):
     with tempfile.TemporaryDirectory() as outside, variant.locked("maven"):
         fence, shop = Path(outside, "fence"), Path(outside, "shop")
         shutil.copytree(CLIENT, fence / "client/java", ignore=shutil.ignore_patterns("target"))
-        shutil.copy(variant.TOP / "fence.sql", fence)
+        for name in "fence.sql", "LICENSE":
+            shutil.copy(variant.TOP / name, fence)
         follow_guide(shutil.copytree(PROJECTS / "spring", shop))
         shutil.rmtree(repository / "fencedb", ignore_errors=True)
         for folder, command in (fence, *blocks("spring", "sh")), (shop, "mvn package"):
@@ -135,10 +136,11 @@ def test_the_users_test_passes_and_its_keys_can_be_swept(shop, provider):
 
 
 @pytest.mark.parametrize("folder, module", [("core", "fencedb"), ("spring-boot", "fencedb.spring")])
-def test_a_jar_names_its_module(shop, folder, module):
+def test_a_jar_names_its_module_and_has_the_license(shop, folder, module):
     jar, = shop.parent.glob(f"fence/client/java/{folder}/target/*.jar")
     manifest = zipfile.Path(jar, "META-INF/MANIFEST.MF").read_text()
     assert f"Automatic-Module-Name: {module}" in manifest.splitlines()
+    assert zipfile.Path(jar, "META-INF/LICENSE").exists()
 
 
 @pytest.mark.parametrize("point", ["before-saveAll", "after-flush"])

@@ -4,6 +4,8 @@ import zipfile
 import pytest
 from packages.installers import VERSION
 
+pytestmark = pytest.mark.packages
+
 
 @pytest.mark.parametrize("artifact, name", [("fence-core", "fencedb/Fence"),
                                             ("fence-spring-boot", "fencedb/spring/Fenced")])

@@ -15,14 +15,31 @@
   </properties>
 
   <build>
-    <resources>
-      <resource>
-        <directory>../../..</directory>
-        <includes>
-          <include>fence.sql</include>
-        </includes>
-        <targetPath>fencedb</targetPath>
-      </resource>
-    </resources>
+    <plugins>
+      <!-- As an ordinary resource, it would make the whole repository a source folder in an IDE. -->
+      <plugin>
+        <artifactId>maven-resources-plugin</artifactId>
+        <executions>
+          <execution>
+            <id>sql-edition</id>
+            <phase>process-resources</phase>
+            <goals>
+              <goal>copy-resources</goal>
+            </goals>
+            <configuration>
+              <outputDirectory>${project.build.outputDirectory}/fencedb</outputDirectory>
+              <resources>
+                <resource>
+                  <directory>../../..</directory>
+                  <includes>
+                    <include>fence.sql</include>
+                  </includes>
+                </resource>
+              </resources>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
+    </plugins>
   </build>
 </project>
