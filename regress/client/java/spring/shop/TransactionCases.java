@@ -10,7 +10,6 @@ import jakarta.persistence.EntityManagerFactory;
 import java.util.List;
 import org.jooq.DSLContext;
 import org.jooq.impl.DSL;
-import org.springframework.dao.DataAccessException;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.transaction.support.TransactionSynchronization;
@@ -50,7 +49,6 @@ final class TransactionCases extends Cases {
 
   @Case
   void aWriteThatWasFlushedBeforeTheLossIsNotStored() {
-    // The depose evicts the transaction, so its COMMIT gets no answer.
     assertThatThrownBy(
             () ->
                 billing.transact(
@@ -58,7 +56,7 @@ final class TransactionCases extends Cases {
                       invoices.saveAndFlush(new Shop.Invoice("flushed"));
                       Admin.depose();
                     }))
-        .isInstanceOfAny(Refused.class, DataAccessException.class);
+        .isInstanceOf(Refused.class);
     assertThat(Admin.stored()).isEmpty();
   }
 

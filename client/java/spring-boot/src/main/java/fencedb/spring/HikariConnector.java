@@ -3,9 +3,6 @@ package fencedb.spring;
 import com.zaxxer.hikari.HikariConfigMXBean;
 import com.zaxxer.hikari.HikariDataSource;
 import com.zaxxer.hikari.util.Credentials;
-import com.zaxxer.hikari.util.DriverDataSource;
-import com.zaxxer.hikari.util.PropertyElf;
-import com.zaxxer.hikari.util.UtilityElf;
 import fencedb.Fence;
 import java.sql.Connection;
 import java.sql.SQLException;
@@ -14,11 +11,14 @@ import java.util.Optional;
 import java.util.Properties;
 import javax.sql.DataSource;
 import org.springframework.aop.framework.AopProxyUtils;
+import org.springframework.beans.BeanUtils;
 import org.springframework.beans.BeanWrapper;
 import org.springframework.beans.PropertyAccessorFactory;
 import org.springframework.boot.jdbc.DataSourceUnwrapper;
+import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.jdbc.support.JdbcUtils;
 import org.springframework.util.Assert;
+import org.springframework.util.ClassUtils;
 import org.springframework.util.StringUtils;
 
 /**
@@ -40,7 +40,7 @@ record HikariConnector(HikariDataSource pool) implements Fence.Connector {
   @Override
   public Connection connect() throws SQLException {
     Credentials login = credentials();
-    DataSource driver = driver(login);
+    DataSource driver = driver();
     Connection connection =
         login.getUsername() == null
             ? driver.getConnection()
@@ -59,24 +59,21 @@ record HikariConnector(HikariDataSource pool) implements Fence.Connector {
     }
   }
 
-  private DataSource driver(Credentials login) {
+  private DataSource driver() {
     if (pool.getDataSource() != null) {
       return pool.getDataSource();
     }
     Properties properties = pool.getDataSourceProperties();
     if (StringUtils.hasText(pool.getDataSourceClassName())) {
-      DataSource driver =
-          UtilityElf.createInstance(pool.getDataSourceClassName(), DataSource.class);
-      PropertyElf.setTargetFromProperties(driver, properties);
+      Class<?> type =
+          ClassUtils.resolveClassName(
+              pool.getDataSourceClassName(), pool.getClass().getClassLoader());
+      DataSource driver = BeanUtils.instantiateClass(type, DataSource.class);
+      PropertyAccessorFactory.forBeanPropertyAccess(driver).setPropertyValues(properties);
       return driver;
     }
     Assert.state(pool.getJdbcUrl() != null, "the pool has no JDBC URL; define a Fence bean");
-    return new DriverDataSource(
-        pool.getJdbcUrl(),
-        pool.getDriverClassName(),
-        properties,
-        login.getUsername(),
-        login.getPassword());
+    return new DriverManagerDataSource(pool.getJdbcUrl(), properties);
   }
 
   private Credentials credentials() {
