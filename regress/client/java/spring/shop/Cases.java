@@ -24,6 +24,7 @@ import java.util.Arrays;
 import java.util.Comparator;
 import java.util.List;
 import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.function.Consumer;
 import javax.sql.DataSource;
@@ -84,7 +85,12 @@ abstract class Cases {
     }
   }
 
+  /** On a thread of its own, so that a failed case leaves no owner current for the next. */
   private static String outcome(ThrowingCallable test) {
+    return CompletableFuture.supplyAsync(() -> run(test), task -> new Thread(task).start()).join();
+  }
+
+  private static String run(ThrowingCallable test) {
     Admin.depose();
     Admin.SQL.update("DELETE FROM invoice; UPDATE shedlock SET lock_until = '2000-01-01'");
     try {

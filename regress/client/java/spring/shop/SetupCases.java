@@ -207,10 +207,11 @@ final class SetupCases extends Cases {
     }
   }
 
-  /** The pool is the later bean, so Spring would destroy it before Fence. */
   @Case
   void closingTheContextLetsAJobCommit() {
     var context = start(OwnFence.class, pool());
+    // Spring may destroy any bean that the job needs before Fence. Here it is the pool.
+    context.getBeanFactory().registerDependentBean("own", "source1");
     Consumer<String> insert = inserter(context.getBean(DataSource.class));
     var bean = context.getBean(Shop.Billing.class);
     bean.job("done", () -> {});

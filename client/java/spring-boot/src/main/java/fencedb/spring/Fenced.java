@@ -53,7 +53,7 @@ public @interface Fenced {
   String waitFor() default "";
 
   /**
-   * Makes the method a job, which is skipped if it has succeeded within this interval on any
+   * Makes the method a job, which is skipped if a successful run began within this interval on any
    * replica. A run that fails does not count.
    *
    * @return a duration, or empty if the method is not a job
