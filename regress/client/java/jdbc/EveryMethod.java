@@ -111,6 +111,10 @@ final class EveryMethod extends Player {
     }
     db = source.getConnection();
     sql(db, "SELECT add_note(1), lo_from_bytea(4711, 'abc')");
+    sql(
+        db,
+        "CREATE FUNCTION public.sample(OUT large oid, OUT list int[], OUT rows refcursor) LANGUAGE"
+            + " plpgsql AS 'BEGIN large := 4711; list := ARRAY[1]; OPEN rows FOR SELECT 1; END'");
     Thread caller = Thread.currentThread();
     wire.setLevel(Level.FINEST);
     wire.setFilter(

@@ -57,7 +57,7 @@ class Player {
   }
 
   private static void play(JsonObject order) throws Exception {
-    String call = order.has("call") ? order.get("call").getAsString() : "steps";
+    String call = order.get("call").getAsString();
     Player player =
         switch (call) {
           case "steps" -> new Cases(order);
