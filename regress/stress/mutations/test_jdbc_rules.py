@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.mutations, EXPECTED_IN_LOG]
 RULES = {
     "first assertion": ("Transaction", "one.addIfDue(trip)", "{}", "autosaveHides"),
     "second assertion": ("Assertion", "mayCallFence || state", "state", "OlderThanTheBlock"),
-    "autocommit": ("Guard", "alone(control, statement, call)", "call.call()", "statement_is_fenced"),
+    "autocommit": ("Guard", "alone(control, statement, call)", "call.call()", "statement_is"),
     "savepoint": ("Assertion", "isUndoneBy(control) ||", "", "OlderThanTheBlock"),
     "writable again": ("Assertion", "(isSkipped() &&", "(false &&", "read_only_twice"),
     "ended early": ("Transaction", "if (id != null)", "if (false)", "is_prepared"),

@@ -80,6 +80,7 @@ final class EveryMethod extends Player {
       if (type.getSimpleName().matches(NOT_IN_PGJDBC)) {
         continue;
       }
+      System.out.println(type); // the test limits its wait for each line
       for (Method method : sorted(List.of(type.getMethods()))) {
         int columns = method.getName().matches("getObject|getArray") ? COLUMNS.size() : 1;
         for (int column = 1; column <= columns; column++) {

@@ -7,7 +7,6 @@ import com.google.gson.JsonObject;
 import com.zaxxer.hikari.HikariDataSource;
 import java.io.ByteArrayInputStream;
 import java.io.OutputStream;
-import java.io.StringReader;
 import java.sql.Blob;
 import java.sql.CallableStatement;
 import java.sql.Connection;
@@ -28,15 +27,11 @@ import javax.sql.DataSource;
 import org.postgresql.PGConnection;
 
 /** What only JDBC can do. Each public method is a test, and test_jdbc.py calls some others. */
-final class Traps extends Player {
+final class Traps extends OneConnection {
   private static final String INSERT = "INSERT INTO note VALUES (?)";
-
-  private final Key key = fence.key("app", "a");
-  private Connection db;
 
   Traps(JsonObject order) throws SQLException {
     super(order);
-    connect(source);
   }
 
   public void everyKindOfStatement() throws Exception {
@@ -427,50 +422,5 @@ final class Traps extends Player {
     String either =
         "(?is).*(" + writer + "|" + HexFormat.of().formatHex(writer.getBytes(UTF_8)) + ").*";
     ((SQLException) error).forEach(one -> same(false, trace(one).matches(either)));
-  }
-
-  /** Both the action and its block must be refused. */
-  private void isRefused(Fence.Action<Exception> action) {
-    Work<Exception> work =
-        owner -> {
-          revoke("a");
-          fails("refused", action);
-        };
-    fails("refused", () -> key.acquire(work));
-  }
-
-  /** The commit follows the block, so only the action can have asserted the key. */
-  private void isFencedUntilCommit(Fence.Action<Exception> action) throws Exception {
-    key.acquire(owner -> action.run());
-    revoke("a");
-    fails("refused", db::commit);
-  }
-
-  private void connect(DataSource from) throws SQLException {
-    db = closing(from.getConnection());
-  }
-
-  private void write(int n) throws SQLException {
-    sql(db, "INSERT INTO note VALUES (" + n + ")");
-  }
-
-  private void copy(int n) throws Exception {
-    db.unwrap(PGConnection.class)
-        .getCopyAPI()
-        .copyIn("COPY note FROM STDIN", new StringReader(n + "\n"));
-  }
-
-  private ResultSet row(String query) throws SQLException {
-    ResultSet rows = db.createStatement().executeQuery(query);
-    same(true, rows.next());
-    return rows;
-  }
-
-  private static int count(ResultSet rows) throws SQLException {
-    int count = 0;
-    while (rows.next()) {
-      count++;
-    }
-    return count;
   }
 }

@@ -22,9 +22,12 @@ final class Block {
 
   final Hold hold;
   private final @Nullable Job job;
-  private final List<Hold> enclosing = current().stream().map(block -> block.hold).toList();
+  private final List<Hold> enclosing =
+      current().stream().filter(block -> !block.isEnded()).map(block -> block.hold).toList();
   private final AtomicBoolean ended = new AtomicBoolean();
   private final Owner owner = new Owner(this);
+  private volatile @Nullable Refused
+      outlived; // a call was refused, as an enclosing block had ended
 
   private Block(Hold hold, @Nullable Job job) {
     this.hold = hold;
@@ -109,7 +112,11 @@ final class Block {
           "this task has outlived the block that owned "
               + lease().name
               + "; wait for it inside the block, or start it in Fence.unfenced";
-      throw Hold.asSql(new Refused(message, "ZF003", null));
+      Refused refusal = new Refused(message, "ZF003", null);
+      current().stream()
+          .filter(block -> !block.isEnded())
+          .forEach(block -> block.outlived = refusal);
+      throw Hold.asSql(refusal);
     }
     hold.require();
   }
@@ -145,6 +152,10 @@ final class Block {
       if (!(failure instanceof Error) && !Transaction.isUnknownOutcome(failure)) {
         hold.throwLoss(failure);
         enclosing.forEach(outer -> outer.throwLoss(failure));
+        Refused refusal = outlived;
+        if (refusal != null) {
+          throw new Refused(String.valueOf(refusal.getMessage()), refusal.code(), failure);
+        }
       }
       if (failure == null && job != null) {
         job.workEnded(hold.assertions());

@@ -55,9 +55,13 @@ final class Job {
     }
   }
 
-  /** With the step "failed", fence_finish only says whether the run is marked. */
   boolean isFinishedByWork() {
-    return finishCalled && lease.finish("failed");
+    return finishCalled && isMarked();
+  }
+
+  /** With the step "failed", fence_finish marks nothing. */
+  private boolean isMarked() {
+    return lease.finish("failed");
   }
 
   /** Marks the run, leaves that to the transaction which outlasts the work, or throws. */
@@ -86,7 +90,8 @@ final class Job {
   /** The job's caller has gone, and an exception would misreport the transaction's own outcome. */
   void transactionsEnded() {
     try {
-      if (isPending && !isFinishedByWork()) {
+      // A COMMIT without an answer may have stored the mark.
+      if (isPending && !((finishCalled || hasFailed()) && isMarked())) {
         mark();
       }
     } catch (FenceException e) {
