@@ -88,7 +88,8 @@ public final class Fence implements AutoCloseable {
 
   /**
    * Ends all waits and leaders, gives running work one lease to end, releases every key, and closes
-   * the connections. Work that takes longer loses its key. An interrupt does not shorten this.
+   * the connections. Work that takes longer loses its key. An interrupt does not shorten this. If
+   * work itself calls this, as System.exit does through a shutdown hook, it takes the whole lease.
    */
   @Override
   public void close() {
