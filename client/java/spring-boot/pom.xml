@@ -23,7 +23,7 @@
     <!-- The application brings its own versions of these. -->
     <dependency>
       <groupId>org.springframework.boot</groupId>
-      <artifactId>spring-boot-starter-jdbc</artifactId>
+      <artifactId>spring-boot-starter-data-jpa</artifactId>
       <version>3.5.16</version>
       <scope>provided</scope>
     </dependency>

@@ -60,7 +60,7 @@ def outcomes(request, tmp_path_factory):
     with database(edition) as options:
         options += [f"-Dspring.threads.virtual.enabled={boot == 'boot4'}",
                     f"-Ddurations={TOP}/regress/conformance/vectors/durations.json"]
-        succeed(*command("shop.Cases", boot, options), folder)
+        succeed("env", "FENCE_URL=unused", *command("shop.Cases", boot, options), folder)
     assert sorted(file.name for file in folder.iterdir()) == sorted(CASES)
     return folder
 

@@ -23,6 +23,35 @@ final class AsyncCases extends Cases {
   }
 
   @Case
+  void aListenerGetsTheOwnerOnlyBeforeTheCommit() {
+    var event = new Shop.Billed(new CompletableFuture<>(), new CompletableFuture<>());
+    billing.run(
+        () -> {
+          inTransaction(() -> shop.publishEvent(event));
+          waitUntil(() -> event.ownedBefore().isDone() && event.ownedAfter().isDone());
+        });
+    assertThat(event.ownedBefore()).isCompletedWithValue(true);
+    assertThat(event.ownedAfter()).isCompletedWithValue(false);
+  }
+
+  @Case
+  void anAsyncMethodMayUnfenceItself() throws Exception {
+    var ended = new AtomicBoolean();
+    var call =
+        billing.call(
+            "k",
+            () ->
+                mailer.post(
+                    () -> {
+                      waitUntil(ended::get);
+                      Fence.unfenced(() -> save("free"));
+                    }));
+    ended.set(true);
+    call.join();
+    assertThat(Admin.stored()).containsExactly("free");
+  }
+
+  @Case
   void anExecutorsThreadKeepsNoOwner() {
     billing.run(() -> assertThat(mailer.hasOwner().join()).isTrue());
     assertThat(mailer.hasOwner().join()).isFalse();

@@ -194,6 +194,12 @@ final class CheckCases extends Cases {
     }
   }
 
+  @Fails("quote its text")
+  static class UnquotedKey {
+    @Fenced(key = "order-#id")
+    void run(long id) {}
+  }
+
   static class Configured {
     @Fenced(
         key = "${a.key:k}",
@@ -207,7 +213,8 @@ final class CheckCases extends Cases {
 
   @Case
   void aBadAttributeFails() {
-    start(pool(), Configured.class, "a.key=#id").close();
+    start(pool(), Configured.class, "a.key='n' + #id.toString().bytes[0] + T(Math).abs(#id)")
+        .close();
     Map.of(
             "a.key=",
             "key is empty",

@@ -69,6 +69,13 @@ final class SetupCases extends Cases {
   }
 
   @Case
+  void aMisspeltPropertyGetsAWarning() {
+    assertThat(System.getenv()).containsKey("FENCE_URL");
+    assertThat(warningsOf(() -> start(pool(), "fence.leas=1s", "fence.dataSource=source1").close()))
+        .anyMatch(line -> line.contains("unknown properties [fence.leas]"));
+  }
+
+  @Case
   void oneOfSeveralDataSourcesMustBeNamed() {
     String message = "fence.data-source must name one of the beans [source1, source2]";
     assertStartFails("needs a DataSource");

@@ -5,6 +5,8 @@ import fencedb.spring.FenceLockProvider;
 import fencedb.spring.Fenced;
 import jakarta.persistence.Entity;
 import jakarta.persistence.Id;
+import java.lang.annotation.Retention;
+import java.lang.annotation.RetentionPolicy;
 import java.util.List;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
@@ -29,6 +31,8 @@ import org.springframework.scheduling.concurrent.ThreadPoolTaskExecutor;
 import org.springframework.transaction.annotation.EnableTransactionManagement;
 import org.springframework.transaction.annotation.Propagation;
 import org.springframework.transaction.annotation.Transactional;
+import org.springframework.transaction.event.TransactionPhase;
+import org.springframework.transaction.event.TransactionalEventListener;
 
 /** The application. Its methods run the code that a case gives them. */
 @Configuration(proxyBeanMethods = false)
@@ -126,12 +130,36 @@ class Shop {
     }
   }
 
+  record Billed(CompletableFuture<Boolean> ownedBefore, CompletableFuture<Boolean> ownedAfter) {}
+
+  /** Composed like Spring Modulith's. */
+  @Async
+  @TransactionalEventListener
+  @Retention(RetentionPolicy.RUNTIME)
+  @interface ModuleListener {}
+
   static class Mailer {
+    @Async
+    @TransactionalEventListener(phase = TransactionPhase.BEFORE_COMMIT)
+    void before(Billed event) {
+      event.ownedBefore().complete(Fence.current().isPresent());
+    }
+
+    @ModuleListener
+    void after(Billed event) {
+      event.ownedAfter().complete(Fence.current().isPresent());
+    }
+
     @Async
     @Transactional
     CompletableFuture<String> send(Runnable body) {
       body.run();
       return CompletableFuture.completedFuture("sent");
+    }
+
+    @Async
+    CompletableFuture<String> post(Runnable body) {
+      return send(body);
     }
 
     @Async("single")

@@ -8,6 +8,7 @@ import fencedb.FenceException.Refused;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import java.util.List;
+import java.util.stream.Stream;
 import org.jooq.DSLContext;
 import org.jooq.impl.DSL;
 import org.springframework.jdbc.core.JdbcTemplate;
@@ -146,6 +147,30 @@ final class TransactionCases extends Cases {
                           }
                         })),
         this::save);
+  }
+
+  @Case
+  void entitiesFromBeforeTheKeyGetOneWarning() {
+    save("a");
+    try (var context = start(pool(), Shop.Billing.class)) {
+      var bean = context.getBean(Shop.Billing.class);
+      Runnable readFirst =
+          () ->
+              inTransaction(
+                  () -> {
+                    invoices.findAll();
+                    bean.run(() -> {});
+                  });
+      Runnable keyFirst = () -> inTransaction(() -> bean.run(readFirst));
+      var counts =
+          Stream.of(keyFirst, readFirst, readFirst)
+              .map(
+                  call -> {
+                    waitForRelease();
+                    return warningsOf(call).stream().filter(line -> line.contains("stale")).count();
+                  });
+      assertThat(counts).containsExactly(0L, 1L, 0L);
+    }
   }
 
   @Case

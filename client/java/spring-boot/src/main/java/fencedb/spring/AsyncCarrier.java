@@ -1,18 +1,26 @@
 package fencedb.spring;
 
 import fencedb.Fence;
+import java.lang.reflect.Method;
 import java.util.Objects;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.aopalliance.intercept.MethodInvocation;
 import org.jspecify.annotations.Nullable;
 import org.springframework.aop.Advisor;
+import org.springframework.aop.Pointcut;
 import org.springframework.aop.ProxyMethodInvocation;
 import org.springframework.aop.framework.Advised;
 import org.springframework.aop.framework.AopInfrastructureBean;
 import org.springframework.aop.framework.AopProxyUtils;
+import org.springframework.aop.support.AopUtils;
 import org.springframework.aop.support.DefaultPointcutAdvisor;
+import org.springframework.aop.support.Pointcuts;
+import org.springframework.aop.support.StaticMethodMatcherPointcut;
 import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.core.annotation.AnnotatedElementUtils;
 import org.springframework.scheduling.annotation.AsyncAnnotationAdvisor;
+import org.springframework.transaction.event.TransactionPhase;
+import org.springframework.transaction.event.TransactionalEventListener;
 
 /**
  * Carries the current owners into {@code @Async} methods, with an advisor on each side of Spring's.
@@ -41,13 +49,25 @@ final class AsyncCarrier implements BeanPostProcessor, AopInfrastructureBean {
         layer = AopProxyUtils.getSingletonTarget(proxy)) {
       for (Advisor advisor : proxy.getAdvisors()) {
         if (advisor instanceof AsyncAnnotationAdvisor async && proxy.indexOf(CAPTURE) < 0) {
+          Pointcut carried = Pointcuts.intersection(async.getPointcut(), new NotAfterTransaction());
           int position = proxy.indexOf(async);
-          proxy.addAdvisor(position + 1, new DefaultPointcutAdvisor(async.getPointcut(), RESUME));
-          proxy.addAdvisor(position, new DefaultPointcutAdvisor(async.getPointcut(), CAPTURE));
+          proxy.addAdvisor(position + 1, new DefaultPointcutAdvisor(carried, RESUME));
+          proxy.addAdvisor(position, new DefaultPointcutAdvisor(carried, CAPTURE));
         }
       }
     }
     return bean;
+  }
+
+  /** A listener for a transaction's end is like a message's consumer: no block waits for it. */
+  private static final class NotAfterTransaction extends StaticMethodMatcherPointcut {
+    @Override
+    public boolean matches(Method method, Class<?> type) {
+      var listener =
+          AnnotatedElementUtils.findMergedAnnotation(
+              AopUtils.getMostSpecificMethod(method, type), TransactionalEventListener.class);
+      return listener == null || listener.phase() == TransactionPhase.BEFORE_COMMIT;
+    }
   }
 
   /** Created on the caller's thread, and used on the executor's. */

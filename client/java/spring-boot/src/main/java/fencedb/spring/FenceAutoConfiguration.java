@@ -64,6 +64,7 @@ public final class FenceAutoConfiguration {
 
   @Bean
   static DataSourceHook fenceDataSourceHook(ListableBeanFactory beans, Environment environment) {
+    FenceProperties.warnOfUnknown(environment);
     return new DataSourceHook(beans, FenceProperties.of(environment).dataSource());
   }
 

@@ -10,7 +10,8 @@ import java.lang.annotation.Target;
  * Runs a bean's method as the owner of a key. Once the key is lost, the database refuses the
  * method's writes, and the call throws {@link fencedb.FenceException.Refused}. The key is taken
  * before the method's own {@code @Transactional} begins. Its {@code @Async} calls are fenced too,
- * and other threads only through {@link fencedb.Fence#carry}.
+ * except listeners for the end of a transaction. Other threads are fenced only through {@link
+ * fencedb.Fence#carry}.
  *
  * <p>If the key is busy, a {@linkplain #minInterval job} or {@code @Scheduled} method is skipped,
  * so it must be void. Any other method throws {@link fencedb.FenceException.Contended}, and so do

@@ -44,8 +44,10 @@ final class FencedMethod {
   private final Optional<Duration> maxStall;
   private final Optional<Duration> maxHold;
   private final boolean skippable;
+  private final StaleEntities staleEntities;
 
   FencedMethod(Method method, Class<?> type, Environment environment) {
+    staleEntities = new StaleEntities(method);
     Fenced fenced = Objects.requireNonNull(AnnotationUtils.findAnnotation(method, Fenced.class));
     try {
       String space = environment.resolveRequiredPlaceholders(fenced.namespace());
@@ -140,6 +142,7 @@ final class FencedMethod {
         owner -> {
           started.set(true);
           CallersTransaction.enlist();
+          staleEntities.check(key, owner);
           result.set(call.proceed());
         };
     try {

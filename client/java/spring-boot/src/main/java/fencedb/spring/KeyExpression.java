@@ -8,6 +8,10 @@ import org.springframework.core.DefaultParameterNameDiscoverer;
 import org.springframework.core.ParameterNameDiscoverer;
 import org.springframework.expression.EvaluationContext;
 import org.springframework.expression.spel.SpelNode;
+import org.springframework.expression.spel.ast.CompoundExpression;
+import org.springframework.expression.spel.ast.InlineMap;
+import org.springframework.expression.spel.ast.MethodReference;
+import org.springframework.expression.spel.ast.PropertyOrFieldReference;
 import org.springframework.expression.spel.ast.VariableReference;
 import org.springframework.expression.spel.standard.SpelExpression;
 import org.springframework.expression.spel.standard.SpelExpressionParser;
@@ -25,10 +29,23 @@ final class KeyExpression {
   KeyExpression(String text, Method method) {
     this.method = method;
     expression = new SpelExpressionParser().parseRaw(text);
+    checkQuoted(expression.getAST());
     Object[] arguments = new Object[method.getParameterCount()];
     Arrays.fill(arguments, "");
     checkVariables(
         expression.getAST(), new MethodBasedEvaluationContext(null, method, arguments, NAMES));
+  }
+
+  /** SpEL takes a bare word for a member of the root object, and a key has none. */
+  private static void checkQuoted(SpelNode node) {
+    Assert.isTrue(
+        !(node instanceof PropertyOrFieldReference || node instanceof MethodReference),
+        "a key with # is SpEL, so quote its text, as in \"'order-' + #id\"");
+    // The later parts of a.b.c are members of the earlier ones, and a map's keys may be bare.
+    int operands = node instanceof CompoundExpression ? 1 : node.getChildCount();
+    for (int i = 0; i < operands && !(node instanceof InlineMap); i++) {
+      checkQuoted(node.getChild(i));
+    }
   }
 
   private static void checkVariables(SpelNode node, EvaluationContext parameters) {
