@@ -1,6 +1,5 @@
 package fencedb;
 
-
 import com.google.gson.JsonObject;
 import java.io.StringReader;
 import java.sql.Connection;

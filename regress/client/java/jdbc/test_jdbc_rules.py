@@ -1,4 +1,4 @@
-"""Removes one rule of Java's hook at a time. A case that client/java/jdbc passes must then fail.
+"""Removes one rule of Java's hook at a time. A case that test_jdbc.py passes must then fail.
 
 Only the changed class is compiled, and put in front of the client."""
 import contextlib

@@ -1,0 +1,25 @@
+"""Removes one rule of a lease at a time from a copy of the Java client. A scene must then fail."""
+import pytest
+from stress.mutations.patched_client import assert_noticed
+
+pytestmark = pytest.mark.mutations
+
+# rule: (class, what stands there, what is put in its place, the scene's file, a part of its name)
+RULES = {
+    "loss by the clock": ("Lease", "Clock.now() >= lostAt", "false", "network", "without_a_server"),
+    "refused renewal": ("Renewal", "lease.refuse(code, null);", "lease.renewed(answer.sentAt());",
+                        "sessions", "a_deposed_key"),
+    "late win": ("Campaign", "  answer = send(first);", "", "network", "answered_late"),
+    "resignation": ("Campaign", "placed || inDoubt", "false", "network", "cancelled_as_it_wins"),
+    "deadline": ("Channel", "abort(open);", "", "network", "silent_connections_are_replaced"),
+    "maxHold": ("Lease", "Clock.now() >= holdUntil", "false", "ownership", "after_max_hold"),
+    "maxStall": ("Lease", "idle > maxStall", "false", "stalls", "progress_keeps_a_key"),
+    "queue": ("Waiters", "one.serves(waiter.request())", "false", "waiters", "share_one_place"),
+}
+
+
+@pytest.mark.parametrize("rule", RULES)
+def test_a_removed_rule_is_noticed(rule, tmp_path):
+    name, intact, broken, file, part = RULES[rule]
+    scene = f"scenes/test_{file}.py", f"{part} and java-postgresql"
+    assert_noticed("java", (f"{name}.java", intact, broken, scene), tmp_path)
