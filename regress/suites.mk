@@ -149,7 +149,7 @@ check-oldest-frameworks: built
 
 check-java: built
 	@scripts/deps java
-	@$(call pytest,java) -n $(WAITING_WORKERS) -m java --ignore-glob='*.cc' $(addprefix regress/,support docs client)
+	@$(call pytest,java) -m java --ignore-glob='*.cc' $(addprefix regress/,support docs client)
 
 check-long-libraries: all-built
 	@scripts/deps newest-python && scripts/deps newest-java

@@ -1,16 +1,9 @@
 """google-java-format, javac's warnings, Error Prone and NullAway, through scripts/java."""
-from pathlib import Path
-
 import pytest
-import sources
 from commands import run, succeed
 from java_programs import installed
 
 pytestmark = pytest.mark.java
-
-# The programs that use the client, by the folders whose files are compiled together.
-PROGRAMS = sorted({str(Path(*Path(path).parent.parts[:4])) for path in sources.files(".java")
-                   if path.startswith(("regress/client/", "regress/docs/projects/"))})
 
 
 @pytest.fixture(autouse=True)
@@ -22,7 +15,7 @@ def test_format():
     succeed("scripts/java", "check-format")
 
 
-@pytest.mark.parametrize("folder", ["client/java", *PROGRAMS])
+@pytest.mark.parametrize("folder", ["client/java", "regress/client", "regress/docs/projects"])
 def test_lint(folder):
     succeed("scripts/java", "lint", folder)
 

@@ -41,10 +41,14 @@ def test_more_keys_than_a_batch_are_renewed_in_several(client, own, start):
 
     with stage_on(own, client, start) as stage:
         stage.database.rows(f"ALTER DATABASE {stage.address['dbname']} SET log_statement = 'all'")
-        a = stage.actor(lease=18000)
+        a = stage.actor(lease=24000)
         assert a.ask(f"hold k {BATCH + 100}", 120) == "ok"
 
-        # Keys that are nearly due come along, so all are due together within two rounds.
+        # Keys that were taken slowly can form two groups that take turns. After a sixth of the
+        # lease without a renewal, all are nearly due, and so come along with the first.
+        a.program.freeze()
+        time.sleep(4)
+        a.program.thaw()
         wait_until(lambda: largest_renewal() >= BATCH)
         expiry = stage.one("SELECT max(now() + remaining_ms * interval '1 ms') FROM fence_leases")
         wait_until(lambda: stage.one("SELECT bool_and(now() + remaining_ms * interval '1 ms' > ?)"

@@ -7,8 +7,7 @@ pytestmark = pytest.mark.mutations
 # rule: (class, what stands there, what is put in its place, the scene's file, a part of its name)
 RULES = {
     "loss by the clock": ("Lease", "Clock.now() >= lostAt", "false", "network", "without_a_server"),
-    "refused renewal": ("Renewal", "lease.refuse(code, null);", "lease.renewed(answer.sentAt());",
-                        "sessions", "a_deposed_key"),
+    "refused renewal": ("Renewal", "code == null", "true", "sessions", "a_deposed_key"),
     "late win": ("Campaign", "  answer = send(first);", "", "network", "answered_late"),
     "resignation": ("Campaign", "placed || inDoubt", "false", "network", "cancelled_as_it_wins"),
     "deadline": ("Channel", "abort(open);", "", "network", "silent_connections_are_replaced"),

@@ -1,4 +1,4 @@
-"""Runs the cases of Cases.java on the newest JDK, which has virtual threads."""
+"""Runs the cases of LeaseCases.java on the newest JDK, which has virtual threads."""
 import contextlib
 import re
 from pathlib import Path
@@ -8,14 +8,14 @@ from java_programs import java_command, jdbc_url, jdk_tool
 from program import LONGEST, Program
 
 pytestmark = pytest.mark.java
-SOURCE = Path(__file__).with_name("Cases.java")
+SOURCE = Path(__file__).with_name("LeaseCases.java")
 CASES = re.findall(r"void (test\w+)", SOURCE.read_text(encoding="utf-8"))
 LONG = {"testAttemptsToConnectThatHangAreSpacedButNotCapped": pytest.mark.long}
 
 
 @pytest.fixture(name="jvm", scope="module")
 def one_jvm():
-    _, *arguments = java_command("fencedb.Cases", SOURCE)
+    _, *arguments = java_command("fencedb.LeaseCases", SOURCE)
     command = jdk_tool("java", "boot4"), *arguments
     with contextlib.closing(Program(command, takes_orders=True)) as program:
         yield program

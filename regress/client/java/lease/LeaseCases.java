@@ -36,7 +36,7 @@ import java.util.logging.Logger;
 import java.util.regex.Pattern;
 
 /** What no scene can show. Each line of the input has the name of a case and a JDBC URL. */
-final class Cases extends Handler {
+final class LeaseCases extends Handler {
   private static final Logger LOGGER = Logger.getLogger("fencedb");
   private static final Duration HOUR = Duration.ofHours(1);
   private static final Duration SHORT = Duration.ofSeconds(2);
@@ -47,7 +47,7 @@ final class Cases extends Handler {
   private final Key key;
   private final ExecutorService threads;
 
-  private Cases(String url) throws ReflectiveOperationException {
+  private LeaseCases(String url) throws ReflectiveOperationException {
     this.url = url;
     fence = new Fence(this::connect, HOUR, null);
     key = fence.key("app", "k");
@@ -60,11 +60,11 @@ final class Cases extends Handler {
     var input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
     for (String line = input.readLine(); line != null; line = input.readLine()) {
       String[] words = line.split(" ", 2);
-      var one = new Cases(words[1]);
+      var one = new LeaseCases(words[1]);
       LOGGER.addHandler(one);
       String result = "ok";
       try (one.fence) {
-        Cases.class.getDeclaredMethod(words[0]).invoke(one);
+        LeaseCases.class.getDeclaredMethod(words[0]).invoke(one);
       } catch (InvocationTargetException e) {
         result =
             Text.escaped(e.getCause() + Arrays.toString(e.getCause().getStackTrace()) + one.log);
@@ -290,7 +290,7 @@ final class Cases extends Handler {
   private <T> T trace(Class<T> type, T target) {
     return type.cast(
         Proxy.newProxyInstance(
-            Cases.class.getClassLoader(),
+            LeaseCases.class.getClassLoader(),
             new Class<?>[] {type},
             (proxy, method, arguments) -> {
               log.add(target + Arrays.deepToString(arguments));
