@@ -1,6 +1,6 @@
 # The manual as a site; `make docs` builds it. hooks.py supplies the pages, by their paths in the repository.
 site_name: Fence
-site_description: Refuse writes from processes that have lost ownership of a key, in PostgreSQL and SQLite
+site_description: Leader election, jobs that run once, and locks in PostgreSQL and SQLite, where a superseded owner cannot write
 docs_dir: theme
 hooks: [hooks.py]
 use_directory_urls: false  # not every server answers for a folder with its index.html
@@ -52,6 +52,7 @@ nav:
   - Tutorial: docs/tutorial.md
   - docs/concepts.md
   - Guides:
+      - docs/guide/programs.md
       - docs/guide/leases.md
       - docs/guide/scheduled.md
       - docs/guide/queues.md

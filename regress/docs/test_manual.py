@@ -24,6 +24,7 @@ RUN_ELSEWHERE = {"cpp.md": {"cpp", "console"}, "cli.md": {"console"}, "go.md": {
                  "troubleshooting.md": {"pgsql"}, "production.md": {"go"},
                  "django.md": {"python"}, "fastapi.md": {"python", "pgsql"},
                  "nestjs.md": {"diff", "ts", "pgsql"}, "fastify.md": {"diff", "ts", "pgsql"},
+                 "README.md": {"python", "js", "diff"},
                  "spring.md": {"diff", "java", "pgsql", "xml"}}
 
 

@@ -1,24 +1,27 @@
-"""The README and the checklist for production show what really happens."""
+"""The README, the programs without a framework and the checklist show what really happens."""
 import contextlib
+import json
 import re
 import subprocess
 import sys
 
 import node_modules
+import psycopg
 import pytest
 import readme_leader
 import sources
 import transcript
 import variant
+from docs.guide_project import blocks
 from manual import statements
 from pgserver import Server
 from program import LONGEST, wait_until
+from readme_leader import README
 from silent_host import SilentHost
 from sql_edition import APP, INSTALLER, SqlServer
 
 pytestmark = pytest.mark.quick
 
-README = transcript.TOP / "README.md"
 CHECKLIST = transcript.TOP / "docs/operations/production.md"
 
 
@@ -39,6 +42,8 @@ def server_after(page, edition):
                 result = db.execute(sql)
             assert "fence_doctor" in sql
             assert [row for row in result if row[0] != "info" and "fsync" not in row[1]] == []
+            if page == README:
+                readme_leader.create_tables(db)
         yield server
 
 
@@ -48,28 +53,52 @@ def set_up(request):
         yield server
 
 
+def start_as_app(start, server, program):
+    return start("node" if program.suffix == ".mjs" else sys.executable, program,
+                 environment={**server.variables(), **transcript.packages(), "PGUSER": "app"})
+
+
 @pytest.fixture
 def run(set_up, start, tmp_path):
-    """Starts a program of the README as the application's role."""
-    def program(name):
-        return start("node" if name.endswith(".mjs") else sys.executable,
-                     readme_leader.save(name, tmp_path),
-                     environment={**set_up.variables(), **transcript.packages(), "PGUSER": "app"})
-    return program
+    return lambda name: start_as_app(start, set_up, readme_leader.save(name, tmp_path))
 
 
-def test_the_first_screen_has_the_commands_and_a_short_example():
-    screen = "".join(README.read_text(encoding="utf-8").splitlines(keepends=True)[:42])
-    blocks = dict(transcript.BLOCK.findall(screen))
+def test_the_first_screen_has_the_version_and_the_commands():
+    screen = "".join(README.read_text(encoding="utf-8").splitlines(keepends=True)[:20])
+    version = json.loads((transcript.TOP / "package.json").read_text())["version"]
 
-    assert re.findall(r"^make \w+", blocks["sh"], re.M) == ["make demo", "make check"]
-    assert len(blocks["python"].splitlines()) <= 16 and "refused" in blocks["text"]
+    assert f"version {version}." in screen
+    assert re.findall(r"^make \w+", screen, re.M) == ["make demo", "make check"]
+
+
+@pytest.mark.parametrize("name", [pytest.param("billing.py", marks=pytest.mark.newest),
+                                  pytest.param("billing.mjs", marks=pytest.mark.slow)])
+def test_the_job_writes_its_protected_table_on_one_of_two_replicas(name, start, tmp_path):
+    if name.endswith(".mjs"):
+        node_modules.link_modules(tmp_path)
+    with server_after(README, "sql") as server:
+        replicas = [start_as_app(start, server, readme_leader.save(name, tmp_path, README))
+                    for _ in range(2)]
+
+        assert [one.process.wait(LONGEST) for one in replicas] == [0, 0]
+        assert sorted(one.said().split()[-1] for one in replicas) == ["ran", "skipped"]
+        assert server.sql("SELECT count(*) FROM invoice") == "1"
+        with server.connect(user="app") as db, pytest.raises(psycopg.Error, match="not_asserted"):
+            db.execute("INSERT INTO invoice(cents) VALUES (100)")
+
+
+def test_the_spring_lines_are_those_of_the_tested_guide():
+    text = README.read_text(encoding="utf-8")
+    dependency = ":".join(re.findall(r">(.+)</", *blocks("spring", "xml")))
+
+    assert f"`{dependency}`" in text
+    assert dict(transcript.BLOCK.findall(text))["diff"] in blocks("spring", "diff")
 
 
 @pytest.mark.with_newest
 @pytest.mark.slow
-def test_the_first_program_is_refused_and_releases_its_key(set_up, run):
-    shown, = re.findall(r"```text\n(.*?)```", README.read_text(encoding="utf-8"), re.S)
+def test_the_program_without_a_client_is_refused_and_releases_its_key(set_up, run):
+    shown, = blocks("programs", "text")
     program = run("pay.py")
 
     assert program.process.wait(LONGEST) == 0 and transcript.shows(shown, program.said())

@@ -93,12 +93,12 @@ def apscheduler():
         **program().files})
 
 
-def readme():
+def nightly():
     """Its only work is to print, so that must write the row."""
     return Recipe({"nightly.py": """def print(word):
     if word == "ran":
         psycopg.connect(autocommit=True).execute("INSERT INTO report VALUES ('epoch')")
-""" + block("# nightly.py", transcript.TOP / "README.md")})
+""" + block("# nightly.py", GUIDE.with_name("programs.md"))})
 
 
 def billing():
@@ -137,7 +137,7 @@ def has_succeeded(host):
     pytest.param(make, fault, id=f"{make.__name__}-{fault}",
                  marks={(crontab, "hangs"): [], (apscheduler, "fails"): pytest.mark.with_newest}
                  .get((make, fault), pytest.mark.long))
-    for make in (crontab, program, apscheduler, readme, billing)
+    for make in (crontab, program, apscheduler, nightly, billing)
     for fault in ("hangs", "fails", "is killed")])
 def test_one_of_two_other_hosts_repeats_the_run(page_server, deploy, make, fault):
     recipe = make()

@@ -36,6 +36,7 @@ def primary_and_standby():
         with server.connect() as db:
             for _, sql, _ in statements(readme_leader.README, "PostgreSQL"):
                 db.execute(sql)
+            readme_leader.create_tables(db)
             db.execute("CREATE ROLE haproxy LOGIN")
         for role in "app", "haproxy":
             server.set_password(role)

@@ -160,7 +160,7 @@ def test_in_a_bare_root_the_other_programs_run(bare_tool, engine, managed, folde
 
     with managed.database() as database:
         if engine == "sql":
-            for _, sql, _ in statements(readme_leader.README, "PostgreSQL")[2:4]:
+            for _, sql, _ in statements(readme_leader.PROGRAMS, "PostgreSQL")[2:4]:
                 managed.sql_as(INSTALLER, sql, database)
             program("pay.py").wait_until_it_says("A was refused: stale_epoch")
         else:

@@ -1,4 +1,4 @@
-"""Takes a leader of the README through a pause, a takeover and a SIGTERM."""
+"""Saves the manual's programs, and takes a leader through a pause, a takeover and a SIGTERM."""
 import re
 import signal
 from pathlib import Path
@@ -9,16 +9,29 @@ from manual import statements
 from program import LONGEST, wait_until
 
 README = transcript.TOP / "README.md"
+PROGRAMS = transcript.TOP / "docs/guide/programs.md"
 
 
-def save(name: str, folder: Path, page: Path = README) -> Path:
-    """The block that begins with this file name in a comment."""
+def save(name: str, folder: Path, page: Path = PROGRAMS) -> Path:
+    """The block that begins with this file name in a comment. The leaders of PROGRAMS get a lease
+    of 10 s, because tests wait for it to expire."""
     source, = (body for _, body in transcript.BLOCK.findall(page.read_text(encoding="utf-8"))
                if body.split()[:2] in (["#", name], ["//", name]))
+    if page == PROGRAMS and name.startswith("leader."):
+        source = source.replace("max_stall", "lease=10, max_stall")
+        source = source.replace("maxStall", "lease: '10s', maxStall")
     # A program that is just starting from this file must not find it empty.
     written = folder / f"{name}.new"
     written.write_text(source)
     return written.replace(folder / name)
+
+
+def create_tables(db: Any) -> None:
+    """What PROGRAMS adds to the README's set-up."""
+    for _, sql, _ in statements(PROGRAMS, "PostgreSQL"):
+        db.execute(sql)
+    grant, = re.findall("`(GRANT .*?)`", PROGRAMS.read_text(encoding="utf-8"))
+    db.execute(grant)
 
 
 def play(server: Any, start_leader: Callable[[], Any], **administrator: str) -> None:
@@ -30,7 +43,7 @@ def play(server: Any, start_leader: Callable[[], Any], **administrator: str) -> 
             return ask("SELECT coalesce(string_agg(epoch::text, '' ORDER BY at), '') FROM tick")
 
         if not ask("SELECT to_regclass('tick')"):
-            for _, sql, _ in statements(README, "PostgreSQL")[:2]:
+            for _, sql, _ in statements(PROGRAMS, "PostgreSQL")[:2]:
                 db.execute(sql)
         first = start_leader()
         wait_until(epochs)

@@ -52,7 +52,8 @@ def test_the_line_of_the_readme_is_enough_to_run_its_job(installer, repository, 
         shell |= {**sql_server.variables(), "PGUSER": INSTALLER, "PGDATABASE": name}
         succeed("python3", "-c", "import fencedb, psycopg;"
                 " psycopg.connect(autocommit=True).execute(fencedb.sql_edition())", env=shell)
-        job = readme_leader.save("nightly.py", tmp_path)
+        sql_server.sql_as(INSTALLER, "CREATE TABLE invoice(cents bigint)", name)
+        job = readme_leader.save("billing.py", tmp_path, readme_leader.README)
         assert succeed("python3", job, env=shell).splitlines()[-1] == "ran"
 
 
