@@ -14,12 +14,16 @@ from log_file import new_writer
 from manual import statements
 from pghost import LOOPBACK
 from program import LONGEST, Program, wait_until
+from psycopg.rows import dict_row
 from sql_edition import INSTALLER, SqlServer
 
 EXPORTER = "prometheus-postgres-exporter"
 FILES = variant.TOP / "packaging/monitoring"
 RUNBOOK = variant.TOP / "docs/operations/monitoring.md"
 JOBS, TENANTS, HOUR = 1000, 120, 3_600_000
+FIRST_STEPS = {alert: sql for alerts, sql in
+               re.findall(r"```pgsql\n-- (.*?)\n(.*?)```", RUNBOOK.read_text(), re.S)
+               for alert in alerts.split(", ")}
 
 
 class Site:
@@ -79,6 +83,12 @@ class Site:
         """By a new exporter, which has nothing cached."""
         with self.exporter(**more) as scrape:
             return scrape()
+
+    def first_step(self, alert, *columns, **more):
+        """These columns of what the runbook's SQL for the alert shows the exporter's role."""
+        with self.server.connect(user="prometheus", **more) as db:
+            rows = db.cursor(row_factory=dict_row).execute(FIRST_STEPS[alert])
+            return [tuple(row[name] for name in columns) for row in rows]
 
     def lead(self, lease_ms=HOUR):
         self.database.rows("SELECT fence_depose('cron', 'leader')")

@@ -43,9 +43,13 @@ def follow(site, alert, scrapes):
     return "".join(map(fence, re.findall(r"`fence ([^`]+)`", step)))
 
 
+def label_of(program):
+    return f"{socket.gethostname()}:{program.process.pid}"
+
+
 def assert_named(printed, program, period, cause):
     """One line has the host, a time within the period, and the cause."""
-    host = re.escape(f"{socket.gethostname()}:{program.process.pid}")
+    host = re.escape(label_of(program))
     times = [datetime.fromisoformat(found).timestamp() for line in printed.splitlines()
              if re.search(rf" {host} .* {cause}", line)
              for found in re.findall(r"\d{4}-\S+Z", line)]
@@ -80,6 +84,7 @@ def test_a_key_without_an_owner(site, run, cause):
     printed = follow(site, "FenceKeyWithoutOwner", [site.scrape()] * 4)
 
     assert_named(printed, owner, period, cause)
+    assert site.first_step("FenceKeyWithoutOwner", "label", "cause") == [(label_of(owner), cause)]
 
 
 @LONG
@@ -115,6 +120,8 @@ def test_frequent_handovers(site, run):
 
     for one in ended:
         assert_named(printed, *one)
+    assert site.first_step("FenceFrequentHandovers", "label", "cause") == [
+        (label_of(owner), cause) for owner, _, cause in ended]
 
 
 def date_the_success(site, hours_ago):
@@ -145,6 +152,9 @@ def test_an_overdue_job(site, run, fault):
     assert_named(printed, host, period,
                  {"fails": "released", "hangs": "no", "is killed": "expired"}[fault])
     assert bool(re.search(r"cron +report .* yes ", printed)) == (fault != "hangs")
+    state = {"fails": "released", "hangs": "running", "is killed": "expired"}[fault]
+    first, *later = site.first_step("FenceJobOverdue", "label", "state")
+    assert first == (None, "last success") and (label_of(host), state) in later
 
 
 def test_a_success_in_the_future(site):

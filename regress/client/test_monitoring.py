@@ -5,8 +5,8 @@ import collections
 import re
 
 import pytest
-from client.monitored import (FILES, HOUR, JOBS, RUNBOOK, TENANTS, check_alerts, running_site,
-                              values)
+from client.monitored import (FILES, FIRST_STEPS, HOUR, JOBS, RUNBOOK, TENANTS, check_alerts,
+                              running_site, values)
 from commands import succeed
 from databases import code_of, one
 from log_file import new_writer
@@ -45,6 +45,7 @@ def stories_of_the_fleet(site, scrape):
     purged = scrape_with(0, 0, 0)
     fleet.take_and_die("member/4/0", 0, 1, 2, 3)
     killed = scrape_with(0, 0, 0)
+    assert ("3", "expired") in site.first_step("FenceShardsWithoutOwner", "key", "cause")
     database.rows("DELETE FROM fence_watched WHERE namespace = 'workers'")
     retired = scrape()
     database.rows("INSERT INTO fence_watched VALUES ('workers', 'member/*')")
@@ -120,6 +121,7 @@ def test_each_alert_fires_and_stays_quiet_when_it_should(site):
         database.rows("SELECT fence_renew('cron', 'leader', ?, ?, ?)", 10**15, writer, HOUR)
         jumped = scrape()
         if not site.is_sql_edition:
+            assert ("ZF001", "leader") in site.first_step("FenceRefusals", "code", "key")
             database.rows("""ALTER TABLE fence_internal.record DISABLE TRIGGER guard_rows;
                 UPDATE fence_internal.record SET epoch = -5 WHERE key = '1';
                 ALTER TABLE fence_internal.record ENABLE ALWAYS TRIGGER guard_rows""")
@@ -133,16 +135,20 @@ def test_each_alert_fires_and_stays_quiet_when_it_should(site):
         without_jobs = scrape()
         database.rows("REVOKE SELECT ON fence_watched FROM prometheus")
         no_table = scrape()
+        assert site.first_step("FenceQueryFails", "reads_watched", "runs_doctor") == [(False, True)]
         database.rows("GRANT SELECT ON fence_watched TO prometheus")
     database.rows("REVOKE EXECUTE ON FUNCTION fence_doctor FROM prometheus")
     with site.exporter() as scrape:
         *_, no_doctor = scrape(), scrape()
+    assert site.first_step("FenceQueryFails", "reads_watched", "runs_doctor") == [(True, False)]
     database.rows("GRANT EXECUTE ON FUNCTION fence_doctor TO prometheus")
     database.rows("GRANT TRIGGER ON item TO prometheus")
     weakened = site.scrape()
+    assert ("warning",) in site.first_step("FenceDoctorWarnings", "severity")
     database.rows("REVOKE TRIGGER ON item FROM prometheus")
     database.rows("ALTER TABLE item DISABLE TRIGGER fence_truncate")
     bypassed = site.scrape()
+    assert ("error",) in site.first_step("FenceDoctorErrors", "severity")
     database.rows("ALTER TABLE item ENABLE ALWAYS TRIGGER fence_truncate")
     server.conf(fsync="off")
 
@@ -154,6 +160,7 @@ def test_each_alert_fires_and_stays_quiet_when_it_should(site):
             connection.execute("SELECT pg_reload_conf()")
         wait_until(lambda: replica.ask("SHOW fsync") == "on")
         standby = site.scrape(port=replica.port)
+        assert site.first_step("FenceNoPrimary", "is_primary", port=replica.port) == [(False,)]
     finally:
         replica.stop()
     assert values(standby, "fence_database_standby") == [1]
@@ -193,4 +200,4 @@ def test_each_alert_fires_and_stays_quiet_when_it_should(site):
     check_alerts(site, alone)
     fired = {alert for _, alerts in (stories | alone).values() for alert, _ in alerts}
     assert ALERTS - fired == ({"FenceRefusals"} if site.is_sql_edition else set())
-    assert ALERTS == set(re.findall(r"`(Fence\w+)`", RUNBOOK.read_text()))
+    assert ALERTS == set(FIRST_STEPS) == set(re.findall(r"`(Fence\w+)`", RUNBOOK.read_text()))

@@ -18,10 +18,10 @@ def run(db: Any, sql: str) -> list[list[Any]]:
         return [[f"ERROR {getattr(error, 'sqlstate', None) or str(error)[:5]}", error]]
 
 
-def connect(engine: str, request: Any, folder: Path) -> Any:
+def connect(engine: str, request: Any, folder: Path, search_path: str = "public,fence") -> Any:
     if engine == "SQLite":
         db = fenced_file.connect(folder / "examples.db", isolation_level=None)
         db.execute("SELECT fence_install()").fetchone()
         return db
     server = request.getfixturevalue("page_server")
-    return server.connect(options="-c search_path=public,fence")
+    return server.connect(options=f"-c search_path={search_path}")

@@ -22,6 +22,7 @@ RUN_ELSEWHERE = {"cpp.md": {"cpp", "console"}, "cli.md": {"console"}, "go.md": {
                  "tutorial.md": {"python"}, "testing.md": {"js", "yaml"},
                  "schema-tools.md": {"python", "ruby", "yaml"}, "supabase.md": {"pgsql"},
                  "troubleshooting.md": {"pgsql"}, "production.md": {"go"},
+                 "monitoring.md": {"pgsql"},  # through client/monitored.py
                  "django.md": {"python"}, "fastapi.md": {"python", "pgsql"},
                  "nestjs.md": {"diff", "ts", "pgsql"}, "fastify.md": {"diff", "ts", "pgsql"},
                  "README.md": {"python", "js", "diff"},

@@ -1,18 +1,21 @@
 """The ```sql blocks of the manual return what they show, on both engines.
 
 The blocks of a page run in order on a new database, in autocommit mode. `:a` and `:b` are two
-writers. A block that begins with `-- PostgreSQL` or `-- SQLite` runs on that engine only.
+writers. A block that begins with `-- PostgreSQL` or `-- SQLite` runs on that engine only. In any
+other block, SQLite gets no prefix `fence.`. Only the reference has Fence in its search_path.
 After a statement, each `--> ` gives one row of its result, or `ERROR` and the code that it raises.
 `…` matches any text, and a JSON object matches one that has at least those members.
 """
 import json
 import re
+import subprocess
 from contextlib import closing
 
 import pytest
 import transcript
 from docs.examples_database import connect, run
-from manual import ENGINES, statements
+from manual import ENGINES, FOLDER, statements
+from program import LONGEST
 
 
 def matches(shown, value):
@@ -43,7 +46,8 @@ def cell_matches(shown, value):
     pytest.param(page, engine, id=f"{page.relative_to(transcript.TOP)}-{engine}")
     for page in transcript.PAGES for engine in ENGINES if statements(page, engine)])
 def test_the_results_are_those_shown(page, engine, request, tmp_path):
-    with closing(connect(engine, request, tmp_path)) as db:
+    search_path = "public,fence" if page.parent == FOLDER else "public"
+    with closing(connect(engine, request, tmp_path, search_path)) as db:
         for number, sql, shown in statements(page, engine):
             rows = run(db, sql)
             said = f"{page.name}:{number}: {sql.strip()}\nreturns {rows}"
@@ -54,6 +58,18 @@ def test_the_results_are_those_shown(page, engine, request, tmp_path):
                 for line, row in zip(shown, rows):
                     cells = line.split(" | ")
                     assert len(cells) == len(row) and all(map(cell_matches, cells, row)), said
+
+
+@pytest.mark.parametrize("page", [
+    pytest.param(page, id=page.name) for page in transcript.PAGES
+    if page.parent.name == "guide" and statements(page, "PostgreSQL")])
+def test_a_guide_can_be_pasted_into_psql(page, page_server):
+    pasted = "".join(body for language, body in transcript.BLOCK.findall(page.read_text("utf-8"))
+                     if language == "sql" and not body.startswith("-- SQLite"))
+    done = subprocess.run(
+        [page_server.bindir / "psql", "-X", "-vVERBOSITY=sqlstate", page_server.dsn()],
+        input=pasted, capture_output=True, text=True, timeout=LONGEST, check=True)
+    assert re.findall(r"ERROR: +(\w+)", done.stderr) == re.findall(r"--> ERROR (\w+)", pasted)
 
 
 @pytest.mark.parametrize("engine", ENGINES)
