@@ -1,4 +1,4 @@
-"""The web server and the listener that docs/guide/node.md prints."""
+"""The web server of the Node guide, and the listener of its reference."""
 import os
 import re
 import signal
@@ -15,6 +15,7 @@ from program import LONGEST, wait_until
 from psycopg.conninfo import conninfo_to_dict
 
 GUIDE = variant.TOP / "docs/guide/node.md"
+REFERENCE = variant.TOP / "docs/reference/node.md"
 pytestmark = pytest.mark.parametrize("engine", ["postgresql"])
 
 
@@ -50,7 +51,7 @@ def test_kysely_survives_an_eviction_only_with_the_listener(variables):
         return run("timeout", "60", "node", "--no-warnings", Path(__file__).parent / "evicted.js",
                    listener, env={**os.environ, **variables, "NODE_PATH": node_path()})
 
-    listener, = re.findall(r"`(pool\.on\(.*?)`", GUIDE.read_text())
+    listener, = re.findall(r"`(pool\.on\(.*?)`", REFERENCE.read_text())
 
     assert evicted(listener) == (0, "Refused ZF001\n")
     assert "Unhandled 'error' event" in evicted("")[1]
