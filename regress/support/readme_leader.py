@@ -13,13 +13,15 @@ PROGRAMS = transcript.TOP / "docs/guide/programs.md"
 
 
 def save(name: str, folder: Path, page: Path = PROGRAMS) -> Path:
-    """The block that begins with this file name in a comment. The leaders of PROGRAMS get a lease
-    of 10 s, because tests wait for it to expire."""
+    """The block that begins with this file name in a comment. The leaders of PROGRAMS and of the
+    Go guide get a lease of 10 s, because tests wait for it to expire."""
     source, = (body for _, body in transcript.BLOCK.findall(page.read_text(encoding="utf-8"))
                if body.split()[:2] in (["#", name], ["//", name]))
     if page == PROGRAMS and name.startswith("leader."):
         source = source.replace("max_stall", "lease=10, max_stall")
         source = source.replace("maxStall", "lease: '10s', maxStall")
+    if name == "leader.go":
+        source = source.replace("WithMaxStall", "WithLease(10*time.Second), fencedb.WithMaxStall")
     # A program that is just starting from this file must not find it empty.
     written = folder / f"{name}.new"
     written.write_text(source)
