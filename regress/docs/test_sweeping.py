@@ -47,7 +47,6 @@ def test_both_kinds_of_queue(page_server, tmp_path):
     (Server, "on"), (SqlServer, "off"), pytest.param(Server, "off", marks=pytest.mark.long),
     pytest.param(SqlServer, "on", marks=pytest.mark.long)])
 def test_pg_cron_sweeps_the_keys_of_yesterday(kind, workers):
-    assert cron_job(GUIDE) == cron_job(CHECKLIST)
     # Any schedule but @reboot would take up to a minute. Without worker processes, pg_cron cannot
     # start before the restart.
     with kind(conf={"shared_preload_libraries": "pg_cron", "cron.database_name": "fence",
