@@ -39,6 +39,6 @@ LICENSES = LICENSE $(STATIC)/postgresql/COPYRIGHT \
 package-command: $(STATIC)/fence
 	install -D $< $(STATIC_COMMAND)
 	tail -n +1 $(LICENSES) > $(STATIC_COMMAND).licenses
-	PYTHON=$(PYTHON) packaging/command-packages $(STATIC_COMMAND) $(VERSION)
+	PYTHON=$(PYTHON) packaging/command-packages $(STATIC_COMMAND) $(VERSION) $(ADDRESS)
 
 .PHONY: package-command

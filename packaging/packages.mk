@@ -4,11 +4,10 @@
 PACKAGES := $(abspath $(BUILD))/packages
 STAGE := $(abspath $(BUILD))/packaging
 
+include packaging/address.mk
 include packaging/platforms.mk
 include packaging/command.mk
 
-# The project has no address; this domain is reserved, and mail to it goes nowhere.
-MAINTAINER := The Fence project <fence@fence.invalid>
 # The majors whose headers Debian's packages have installed.
 DEB_MAJORS = $(patsubst /usr/include/postgresql/%/server/postgres.h,%, \
   $(wildcard /usr/include/postgresql/*/server/postgres.h))
@@ -16,11 +15,12 @@ DEB_MAJORS = $(patsubst /usr/include/postgresql/%/server/postgres.h,%, \
 # $(call stage,FOLDER). Without git, which the source archive does not have.
 stage = rm -rf $(1) && mkdir -p $(1) $(PACKAGES) && \
   tar -c --mode=u+w,go=rX --exclude=node_modules --exclude=__pycache__ --exclude='*.egg-info' --exclude=target \
-    $(addprefix --exclude=fence.,so dylib dll) $(SOURCE_TREE) | tar -xp -C $(1)
+    $(addprefix --exclude=fence.,so dylib dll) $(SOURCE_TREE) | tar -xp -C $(1) \
+  $(if $(ADDRESS),&& packaging/absolute-links $(1)/README.md $(ADDRESS) v$(VERSION))
 SOURCE_TREE := CHANGELOG.md CONTRIBUTING.md LICENSE MANIFEST.in Makefile README.md SECURITY.md package.json \
   pyproject.toml setup.py fence.sql bench client core docs examples migrations packaging pg_ext regress scripts \
   sql sqlite_ext
-describe = sed -e 's|@VERSION@|$(VERSION)|; s|@MAINTAINER@|$(MAINTAINER)|' \
+describe = sed -e "s|@VERSION@|$(VERSION)|; s|@MAINTAINER@|$(MAINTAINER)|" \
   -e "s|@DATE@|$$(date -uR -r $(CURDIR)/CHANGELOG.md)|"
 # The tools run make themselves, which must not inherit this one's variables.
 ALONE := env -u MAKEFLAGS -u MFLAGS -u MAKELEVEL -u BUILD -u PG_CONFIG

@@ -109,7 +109,9 @@ jobs:
 
   packages:
     if: startsWith(github.ref, 'refs/tags/v')
-    needs: check
+    needs: [check, macos]
+    outputs:
+      publish: ${{ steps.release.outputs.publish }}
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     container: debian:12
@@ -122,11 +124,140 @@ jobs:
         with:
           init-shell: none
       - run: scripts/deps packages  # installs make, too
-      - name: The tag is the version in the Makefile
-        run: test "$GITHUB_REF_NAME" = "v$(make -s print-VERSION)"
+      - id: release
+        run: packaging/may-publish "$GITHUB_REF_NAME" "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" >>"$GITHUB_OUTPUT"
       - run: make packages
       - uses: actions/upload-artifact@v4
         with:
           name: fence-${{ github.ref_name }}
           path: build/packages/
           if-no-files-found: error
+
+  # Each upload is a job with only its own credentials, so one that fails can be run again alone.
+  pypi:
+    needs: packages
+    if: needs.packages.outputs.publish == 'yes'
+    strategy:
+      fail-fast: false
+      matrix:
+        package: [fencedb, fencedb_cli]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment: pypi-${{ matrix.package }}
+    permissions:
+      id-token: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: fence-${{ github.ref_name }}
+      - run: mkdir dist && mv ${{ matrix.package }}-*.whl dist
+      - uses: pypa/gh-action-pypi-publish@release/v1
+
+  npm:
+    needs: packages
+    if: needs.packages.outputs.publish == 'yes'
+    strategy:
+      fail-fast: false
+      matrix:
+        package: [fencedb, fencedb-cli]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment: npm
+    permissions:
+      id-token: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: fence-${{ github.ref_name }}
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24  # an older one's npm has no trusted publishing
+          registry-url: https://registry.npmjs.org
+      - run: npm publish --provenance --access public "./${{ matrix.package }}-${GITHUB_REF_NAME#v}.tgz"
+        env:
+          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
+
+  # Central's plugin uploads what Maven builds in the same run.
+  maven:
+    needs: packages
+    if: needs.packages.outputs.publish == 'yes'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    environment: maven
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-java@v4
+        with:
+          distribution: temurin
+          java-version: 17
+          server-id: central
+          server-username: CENTRAL_USERNAME
+          server-password: CENTRAL_PASSWORD
+      - run: mvn -B -ntp -f client/java -P central deploy
+        env:
+          CENTRAL_USERNAME: ${{ secrets.CENTRAL_USERNAME }}
+          CENTRAL_PASSWORD: ${{ secrets.CENTRAL_PASSWORD }}
+          MAVEN_GPG_KEY: ${{ secrets.MAVEN_GPG_KEY }}
+          MAVEN_GPG_PASSPHRASE: ${{ secrets.MAVEN_GPG_PASSPHRASE }}
+
+  pgxn:
+    needs: packages
+    if: needs.packages.outputs.publish == 'yes'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment: pgxn
+    permissions: {}
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: fence-${{ github.ref_name }}
+      # The action validates this file, and uploads the archive of that name and version.
+      - run: unzip -j fence-*.zip "fence-${GITHUB_REF_NAME#v}/META.json"
+      - uses: pgxn/release-action@v0
+        with:
+          username: ${{ secrets.PGXN_USERNAME }}
+          password: ${{ secrets.PGXN_PASSWORD }}
+
+  image:
+    needs: packages
+    if: needs.packages.outputs.publish == 'yes'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      contents: read
+      packages: write
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: docker/login-action@v3
+        with:
+          registry: ghcr.io
+          username: ${{ github.actor }}
+          password: ${{ github.token }}
+      - uses: docker/metadata-action@v5
+        id: image
+        with:
+          images: ghcr.io/${{ github.repository }}
+          tags: type=semver,pattern={{version}}
+      - uses: docker/build-push-action@v6
+        with:
+          context: .
+          pull: true
+          push: true
+          tags: ${{ steps.image.outputs.tags }}
+          labels: ${{ steps.image.outputs.labels }}
+
+  # Go finds a version of a module in a subfolder by a tag that begins with that folder.
+  go:
+    needs: packages
+    if: needs.packages.outputs.publish == 'yes'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v4
+      - run: git push origin "HEAD:refs/tags/client/go/$GITHUB_REF_NAME"

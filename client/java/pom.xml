@@ -1,16 +1,18 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!-- `mvn install` builds both jars. The tests and linters are in `make check-java`, at the top. -->
-<project xmlns="http://maven.apache.org/POM/4.0.0">
+<project xmlns="http://maven.apache.org/POM/4.0.0" child.project.url.inherit.append.path="false">
   <modelVersion>4.0.0</modelVersion>
   <groupId>fencedb</groupId>
   <artifactId>fence-parent</artifactId>
   <version>0.6.0</version>
   <packaging>pom</packaging>
   <name>Fence for Java</name>
+  <description>The parent of Fence's libraries for JDBC and Spring Boot.</description>
 
   <licenses>
     <license>
       <name>PostgreSQL</name>
+      <url>https://opensource.org/license/postgresql</url>
     </license>
   </licenses>
 
@@ -88,7 +90,7 @@
           <artifactId>maven-surefire-plugin</artifactId>
           <version>3.6.1</version>
         </plugin>
-        <!-- Only `make packages` runs these two. -->
+        <!-- Only `make packages` and the profile `central` run these two. -->
         <plugin>
           <artifactId>maven-javadoc-plugin</artifactId>
           <version>3.12.0</version>
@@ -100,4 +102,60 @@
       </plugins>
     </pluginManagement>
   </build>
+
+  <profiles>
+    <!-- For Maven Central. `verify` builds and signs, and only `deploy` uploads. -->
+    <profile>
+      <id>central</id>
+      <build>
+        <plugins>
+          <plugin>
+            <artifactId>maven-source-plugin</artifactId>
+            <executions>
+              <execution>
+                <goals>
+                  <goal>jar-no-fork</goal>
+                </goals>
+              </execution>
+            </executions>
+          </plugin>
+          <plugin>
+            <artifactId>maven-javadoc-plugin</artifactId>
+            <executions>
+              <execution>
+                <goals>
+                  <goal>jar</goal>
+                </goals>
+              </execution>
+            </executions>
+          </plugin>
+          <plugin>
+            <artifactId>maven-gpg-plugin</artifactId>
+            <version>3.2.8</version>
+            <configuration>
+              <!-- This signer reads the key from MAVEN_GPG_KEY, so no keyring holds it. -->
+              <signer>bc</signer>
+            </configuration>
+            <executions>
+              <execution>
+                <goals>
+                  <goal>sign</goal>
+                </goals>
+              </execution>
+            </executions>
+          </plugin>
+          <plugin>
+            <groupId>org.sonatype.central</groupId>
+            <artifactId>central-publishing-maven-plugin</artifactId>
+            <version>0.12.0</version>
+            <extensions>true</extensions>
+            <configuration>
+              <publishingServerId>central</publishingServerId>
+              <autoPublish>true</autoPublish>
+            </configuration>
+          </plugin>
+        </plugins>
+      </build>
+    </profile>
+  </profiles>
 </project>

@@ -28,6 +28,13 @@ def run(*command, cwd, fails=False, **variables):
     return done.stdout
 
 
+def tool(name, folder="container-tools"):
+    path = TOP / BUILD / folder / "bin" / name
+    if not path.exists():
+        pytest.skip(f"{name} is not installed; run scripts/deps check-packages")
+    return path
+
+
 class Pip:
     package = WHEEL
     command_package = f"fencedb_cli-{VERSION}-*_{platform.machine()}.whl"

@@ -5,7 +5,8 @@ import subprocess
 
 import pytest
 import transcript
-from commands import BUILD, make_variable, run, succeed
+from commands import make_variable, run, succeed
+from packages.installers import tool
 from pgserver import TOP
 
 pytestmark = pytest.mark.packages
@@ -18,13 +19,6 @@ SUPERSEDED = """
     SELECT fence_depose('n', 'k');
     SELECT fence_acquire('n', 'k');
     SELECT fenced_append('n', 'k', 1, :'old', 1, 'late');"""
-
-
-def tool(name):
-    path = TOP / BUILD / "container-tools/bin" / name
-    if not path.exists():
-        pytest.skip(f"{name} is not installed; scripts/deps check-packages needs micromamba")
-    return path
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can make an empty Debian")

@@ -1,7 +1,6 @@
 """The Debian packages and the PGXN archive."""
 import json
 import os
-import re
 import zipfile
 from pathlib import Path
 
@@ -47,4 +46,4 @@ def test_meta_json_has_what_pgxn_requires(packages):
     provided = meta["provides"]["fence"]
     assert meta["version"] == provided["version"] == VERSION
     assert (top / provided["file"]).exists() and (top / provided["docfile"]).exists()
-    assert re.fullmatch(r".+ <\w+@\w+\.invalid>", meta["maintainer"])
+    assert f"MAINTAINER := {meta['maintainer']}\n" in (TOP / "packaging/address.mk").read_text()
