@@ -13,6 +13,7 @@ import re
 import subprocess
 import sys
 
+import fenced_file
 import psycopg
 import pytest
 import transcript
@@ -146,6 +147,11 @@ class Incident(contextlib.ExitStack):
                 if varies and column == "pid":
                     self.pids[example] = value
         return dict(zip(*found[:2])) if found[1:] else None
+
+    def asks_sqlite(self):
+        """Runs the next block on the file, and returns a line for each row."""
+        with contextlib.closing(fenced_file.connect(self.address["dbname"])) as db:
+            return [" ".join(row) for row in db.execute(self.take("sql"))]
 
     def types(self):
         """Runs the next block in a shell."""

@@ -5,7 +5,6 @@ import re
 import subprocess
 import sys
 
-import fenced_file
 import pytest
 import transcript
 from docs.incident import CASES, CLIENTS, EDITIONS, ENTRIES, FENCE, PAGE, blocks, entry, messages
@@ -153,12 +152,9 @@ signal.pause()""", it.address["dbname"])
     successor, other = it.act("web-2", "lead leader quiet", BUSY_MS="1000", EVENTS="1"), lock()
     other.process.wait(LONGEST)
     it.sees(successor, other.said())
-    with contextlib.closing(fenced_file.connect(it.address["dbname"])) as db:
-        rows = [" ".join(row) for row in db.execute(it.take("sql"))]
-    printed, shown = it.types(), it.take("text").strip()
-    for lines in rows, printed.splitlines():
-        line, = (one for one in lines if transcript.shows(shown, one))
-        assert str(paused.process.pid) in line
+    answers, shown = it.asks_sqlite() + it.types().splitlines(), it.take("text").strip()
+    row, line = (one for one in answers if transcript.shows(shown, one))
+    assert str(paused.process.pid) in row and str(paused.process.pid) in line
     paused.kill()
     successor.wait_until_it_says("leading leader")
 
