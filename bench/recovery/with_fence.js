@@ -1,4 +1,4 @@
-// The README's leader and fleet. KIND is leader, quiet or fleet; turns.py has the protocol.
+// The manual's leader and fleet. KIND is leader, quiet or fleet; turns.py has the protocol.
 'use strict';
 const readline = require('node:readline');
 const { Session, lead } = require('fencedb');

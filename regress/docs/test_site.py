@@ -99,7 +99,7 @@ def chromium():
     options = webdriver.ChromeOptions()
     for flag in ("--headless --disable-gpu --disable-quic --no-first-run --disable-sync"
                  " --disable-background-networking --disable-component-update"
-                 " --window-size=1400,900").split():
+                 " --window-size=1280,900").split():
         options.add_argument(flag)
     # A request to another host is logged, and goes nowhere.
     options.add_argument("--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1")
@@ -123,16 +123,13 @@ def browser(chromium, site):
                         or not (SITE / url.removeprefix(site)).exists()] == []
 
 
-@pytest.mark.parametrize("query, expected, among_first", [
-    ("ZF005", r"docs/reference/errors\.html.*#ZF005$", 1),
-    ("max_stall", r"docs/guide/leases\.html.*#stalls$", 3),
-    ("outbox", r"examples/recipes/.*#.*outbox", 1),
-    ("fence_assert", r"docs/reference/\w+\.html.*#fence_assert$", 1)])
-def test_a_search_leads_to_the_right_page(browser, site, query, expected, among_first):
+def search(browser, site, query):
+    """A link for each page that is found, best first."""
     if not browser.current_url.startswith(site):  # each page that opens indexes the manual again
         browser.get(site)
     box = browser.find_element("name", "query")
     box.click()
+    box.clear()
     box.send_keys(query)
 
     def results():
@@ -143,7 +140,35 @@ def test_a_search_leads_to_the_right_page(browser, site, query, expected, among_
             ".filter((link) => new URL(link.href).searchParams.get('h') === arguments[0])",
             query.lower())
 
-    first = wait_until(results, 2 * LONGEST)[:among_first]
+    return wait_until(results, 2 * LONGEST)
+
+
+def test_no_program_on_the_front_page_is_cut_off(browser, site):
+    browser.get(site)
+    assert browser.execute_script("return innerWidth") == 1280
+    programs = browser.find_elements("css selector", "article pre > code")
+    assert programs and [one.text for one in programs
+                         if one.get_property("scrollWidth") > one.get_property("clientWidth")] == []
+
+
+def test_each_topic_has_its_page_among_the_first_three_hits(browser, site):
+    topics = {"leader election": "guide/leases", "FastAPI": "guide/fastapi",
+              "Celery": "guide/django", "Prisma": "guide/nestjs", "ShedLock": "guide/spring",
+              "readiness": "guide/current-owner", "graceful shutdown": "operations/production"}
+    browser.get(site)
+    hits = {query: [link.get_attribute("href").partition("?")[0].removeprefix(site)
+                    for link in search(browser, site, query)[:3]] for query in topics}
+    assert {query: hits[query] for query, page in topics.items()
+            if f"docs/{page}.html" not in hits[query]} == {}
+
+
+@pytest.mark.parametrize("query, expected, among_first", [
+    ("ZF005", r"docs/reference/errors\.html.*#ZF005$", 1),
+    ("max_stall", r"docs/guide/leases\.html.*#stalls$", 3),
+    ("outbox", r"examples/recipes/.*#.*outbox", 1),
+    ("fence_assert", r"docs/reference/\w+\.html.*#fence_assert$", 1)])
+def test_a_search_leads_to_the_right_page(browser, site, query, expected, among_first):
+    first = search(browser, site, query)[:among_first]
     addresses = [link.get_attribute("href") for link in first]
     right = [link for link, address in zip(first, addresses) if re.search(expected, address)]
     assert right, addresses

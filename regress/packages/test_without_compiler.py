@@ -1,4 +1,4 @@
-"""The README's programs and the static command, in a root that has no compiler."""
+"""The manual's programs and the static command, in a root that has no compiler."""
 import filecmp
 import platform
 import re
