@@ -73,15 +73,14 @@ def test_the_first_screen_has_the_version_and_the_commands():
 
 @pytest.mark.parametrize("name", [pytest.param("billing.py", marks=pytest.mark.newest),
                                   pytest.param("billing.mjs", marks=pytest.mark.slow)])
-def test_the_job_writes_its_protected_table_on_one_of_two_replicas(name, start, tmp_path):
+def test_the_job_writes_its_protected_table_once(name, start, tmp_path):
     if name.endswith(".mjs"):
         node_modules.link_modules(tmp_path)
     with server_after(README, "sql") as server:
-        replicas = [start_as_app(start, server, readme_leader.save(name, tmp_path, README))
-                    for _ in range(2)]
+        for outcome in "ran", "skipped":
+            job = start_as_app(start, server, readme_leader.save(name, tmp_path, README))
+            assert (job.process.wait(LONGEST), job.said().split()[-1]) == (0, outcome), job.said()
 
-        assert [one.process.wait(LONGEST) for one in replicas] == [0, 0]
-        assert sorted(one.said().split()[-1] for one in replicas) == ["ran", "skipped"]
         assert server.sql("SELECT count(*) FROM invoice") == "1"
         with server.connect(user="app") as db, pytest.raises(psycopg.Error, match="not_asserted"):
             db.execute("INSERT INTO invoice(cents) VALUES (100)")

@@ -129,11 +129,12 @@ def search(browser, site, query):
         browser.get(site)
     box = browser.find_element("name", "query")
     box.click()
-    box.clear()
-    box.send_keys(query)
+    # Each keystroke starts a search, and those for the first letters are slow.
+    browser.execute_script("arguments[0].value = arguments[1]", box, query[:-1])
+    box.send_keys(query[-1])
 
     def results():
-        """Each links to its page with the query, which tells them from those for fewer letters."""
+        """Each links to its page with the query, which tells them from an earlier search's."""
         return browser.execute_script(
             "return [...document.querySelectorAll('.md-search-result__item')]"
             ".map((page) => [...page.querySelectorAll(':scope > a')].pop())"
