@@ -3,22 +3,31 @@
 #include <getopt.h>
 
 #include <algorithm>
-#include <cctype>
 #include <charconv>
 #include <cstdlib>
 
+#include "client/cli/address.h"
+#include "client/cli/text.h"
+#include "client/cli/times.h"
 #include "core/base/number.h"
 
 namespace fence::cli {
 
 namespace {
 
-[[noreturn]] void reject(const std::string& fault) {
-  throw ProgrammingError(fault + "; hint: run `fence --help`");
+[[noreturn]] void reject(const std::string& fault,
+                         const std::vector<std::string>& suggestions = {}) {
+  std::string meant;
+  for (const std::string& one : suggestions) {
+    meant += (meant.empty() ? "did you mean " : " or ") + one;
+  }
+  throw ProgrammingError(fault + "; hint: " + (meant.empty() ? "run `fence --help`" : meant + "?"));
 }
 
 // A mistyped --url can hold a password.
-std::string without_value(const std::string& word) { return word.substr(0, word.find('=')); }
+std::string without_value(const std::string& word) {
+  return word.substr(0, word.find_first_of("=:"));
+}
 
 // Why getopt_long has just refused the word.
 std::string fault_in(const std::string& word, bool lacks_value) {
@@ -32,38 +41,38 @@ std::string fault_in(const std::string& word, bool lacks_value) {
   return without_value(word) + (known_letter ? " takes no value" : " is not a valid option");
 }
 
-// Adds up parts such as 1h and 0.5m. None if it is malformed or above the limit. Python and Node
-// read the same texts: see regress/conformance/vectors/durations.json.
-std::optional<Duration> parse_duration(std::string_view text, Duration most) {
-  static const std::map<std::string_view, int64_t> units = {
-      {"ms", 1}, {"s", 1000}, {"m", 60'000}, {"h", 3'600'000}, {"d", most_ms}};
-  constexpr const char* digits = "0123456789";
-  // Less than a millisecond must not become 0, which means no wait or no interval.
-  const Duration least(text.find_first_of("123456789") == std::string_view::npos ? 0 : 1);
-  Duration sum(0);
-  do {
-    while (text.size() > 1 && text[0] == '0' &&
-           std::isdigit(static_cast<unsigned char>(text[1])) != 0) {
-      text.remove_prefix(1);  // `fence status` prints 2h03m
+const Command* command_named(const std::string& name) {
+  const auto found = std::find_if(commands.begin(), commands.end(),
+                                  [&](const Command& one) { return one.name == name; });
+  return found == commands.end() ? nullptr : &*found;
+}
+
+std::vector<std::string> commands_like(const std::string& word) {
+  std::vector<std::string> names = {"help"};
+  for (const Command& command : commands) {
+    names.emplace_back(command.name);
+  }
+  return word == "version" ? std::vector<std::string>{"--version"} : closest(word, names);
+}
+
+// Among those that the command takes. None for a single letter, or for a name that is right.
+std::vector<std::string> options_like(const std::string& word, const Command* command) {
+  const std::string typed = without_value(word);
+  if (typed.size() <= 2) {
+    return {};
+  }
+  std::vector<std::string> names;
+  for (const Flag& flag : flags) {
+    if (takes(command, flag)) {
+      names.emplace_back(flag.name);
     }
-    const size_t point = std::min(text.find_first_not_of(digits), text.size());
-    const size_t unit_at = text.substr(point, 1) == "."
-                               ? std::min(text.find_first_not_of(digits, point + 1), text.size())
-                               : point;
-    const size_t end = std::min(text.find_first_of(digits, unit_at), text.size());
-    const ParsedNumber count = parse_decimal(text.substr(0, point));
-    const auto unit = units.find(text.substr(unit_at, end - unit_at));
-    if (!count.ok || unit == units.end() || count.value > (most - sum).count() / unit->second) {
-      return std::nullopt;
-    }
-    int64_t fraction_ms = 0;
-    for (size_t digit = unit_at - 1; digit > point; --digit) {
-      fraction_ms = (fraction_ms + (text[digit] - '0') * unit->second) / 10;
-    }
-    sum += Duration(count.value * unit->second + fraction_ms);
-    text.remove_prefix(end);
-  } while (!text.empty() && sum <= most);
-  return sum <= most ? std::optional(std::max(sum, least)) : std::nullopt;
+  }
+  names = closest(typed.substr(typed[1] == '-' ? 2 : 1), names);
+  for (std::string& name : names) {
+    name.insert(0, "--");
+  }
+  names.erase(std::remove(names.begin(), names.end(), typed), names.end());
+  return names;
 }
 
 }  // namespace
@@ -105,6 +114,7 @@ void Arguments::parse(int count, char** words) {
   char** const dashes = std::find(words, words + count, std::string_view("--"));
   const size_t literal = std::max<ptrdiff_t>(words + count - dashes - 1, 0);
   std::string fault;
+  std::string faulty_word;
   for (int letter = 0, at = optind;
        (letter = getopt_long(count, words, letters.c_str(), options.data(), nullptr)) != -1;
        at = optind) {
@@ -118,10 +128,12 @@ void Arguments::parse(int count, char** words) {
                             Value(optarg).text()};
     } else if (fault.empty()) {
       fault = fault_in(word, letter == ':');
+      faulty_word = word;
     }
   }
   if (!fault.empty()) {
-    reject(fault);
+    reject(fault,
+           options_like(faulty_word, operands_.empty() ? nullptr : command_named(operands_[0])));
   }
   operands_.insert(operands_.end(), words + optind, words + count);
   if (!operands_.empty() && operands_[0] == "help") {
@@ -131,13 +143,10 @@ void Arguments::parse(int count, char** words) {
   if (operands_.empty()) {
     return;
   }
-  const std::string name = operands_[0];
-  const auto found = std::find_if(commands.begin(), commands.end(),
-                                  [&](const Command& one) { return one.name == name; });
-  if (found == commands.end()) {
-    reject("unknown command " + name);
+  command_ = command_named(operands_[0]);
+  if (command_ == nullptr) {
+    reject("unknown command " + without_value(operands_[0]), commands_like(operands_[0]));
   }
-  command_ = &*found;
   operands_.erase(operands_.begin());
   if (!has("help")) {
     check(literal);
@@ -206,25 +215,14 @@ std::optional<Duration> Arguments::duration(const std::string& flag, Duration le
     reject(typed + " must be a duration such as 500ms, 30s or 1h30m, from " +
            std::to_string(least.count()) + "ms to " +
            (hours > 24 ? std::to_string(hours / 24) + "d" : std::to_string(hours) + "h") +
-           ", not \"" + text + "\"");
+           (flag == "since" ? ", or a time such as 2026-12-31T16:00:00Z" : "") + ", not \"" + text +
+           "\"");
   }
   return time;
 }
 
 std::string Arguments::url() const {
-  std::string url = has("url") ? given_.at("url").value : environment("FENCE_URL");
-  // libpq reads the variables itself. Without one of these it would guess a local server.
-  const bool names_server =
-      !(environment("PGHOST") + environment("PGHOSTADDR") + environment("PGSERVICE")).empty();
-  if (url.empty() && !has("url") && names_server) {
-    return "postgresql://";
-  }
-  if (url.empty()) {
-    throw ProgrammingError(
-        "no database specified; hint: pass --url sqlite:PATH or --url postgresql://HOST/DATABASE, "
-        "or set FENCE_URL or PGHOST");
-  }
-  return url;
+  return find_url(has("url") ? std::optional(text("url")) : std::nullopt);
 }
 
 Options Arguments::with_timeout(Options options, Duration wait) const {

@@ -34,7 +34,7 @@ class Arguments {
   // The first of the two if the flag is not given.
   std::string choice(const std::string& flag, const std::string& usual,
                      const std::string& other) const;
-  // Numbers with units (ms, s, m, h, d), as in 1h30m. None if the flag is not given.
+  // Numbers with units, as in 1h30m. None if the flag is not given.
   std::optional<Duration> duration(const std::string& flag, Duration least,
                                    Bare bare = Bare::milliseconds,
                                    std::chrono::hours most = std::chrono::hours(24)) const;

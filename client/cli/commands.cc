@@ -6,16 +6,16 @@ const std::vector<Command> commands = {
     {"run", "NAMESPACE KEY -- COMMAND...", "lNTmSHMPL", run_command,
      "run a command as the only owner of a key",
      "Waits until it can acquire the key, then runs COMMAND with FENCE_NAMESPACE, FENCE_KEY, "
-     "FENCE_EPOCH and FENCE_WRITER set. Renews the lease and forwards signals while the command "
-     "runs, and releases the key when it ends. If the lease cannot be renewed, the command's "
-     "process group receives SIGTERM and then SIGKILL before the lease expires. The exit status is "
-     "that of the command (128+N after signal N; 126 or 127 if it cannot be run), 5 if the key is "
-     "busy, or 3 if ownership was lost. With --tick or --min-interval, hosts that run the same "
-     "line "
-     "run COMMAND once: the others wait, and skip it with status 0 when it has succeeded. A run "
-     "does not count if COMMAND fails, or exits after a signal was forwarded to it. With "
-     "--max-stall and --progress-file, COMMAND shows progress by creating the file or changing its "
-     "modification time, as touch does. If it stalls, renewals stop and ownership is lost."},
+     "FENCE_EPOCH, FENCE_WRITER and FENCE_RUN_URL set. Renews the lease and forwards signals while "
+     "the command runs, and releases the key when it ends. If the lease cannot be renewed, the "
+     "command's process group receives SIGTERM and then SIGKILL before the lease expires. The exit "
+     "status is that of the command (128+N after signal N; 126 or 127 if it cannot be run), 5 if "
+     "the key is busy, or 3 if ownership was lost. With --tick or --min-interval, hosts that run "
+     "the same line run COMMAND once: the others wait, and skip it with status 0 when it has "
+     "succeeded. A run does not count if COMMAND fails, or exits after a signal was forwarded to "
+     "it. With --max-stall and --progress-file, COMMAND shows progress by creating the file or "
+     "changing its modification time, as touch does. If it stalls, renewals stop and ownership is "
+     "lost."},
     {"status", "[NAMESPACE] [KEY]", "nA", status, "show leases, jobs, fleets and owners",
      "Prints the running leases, the campaigns that wait, the jobs and the fleets, then the keys "
      "that have an owner, and a count of the others for each namespace. Jobs and keys stop at 100 "
@@ -97,7 +97,7 @@ const std::vector<Command> commands = {
      "again."},
     {"demo", "", "", demo, "show how a paused owner's write is refused",
      "Runs two processes on a temporary SQLite file and pauses one with SIGSTOP. With --url, uses "
-     "the namespace fence-demo in that database instead. FENCE_URL is ignored."},
+     "the namespace fence-demo in that database instead. FENCE_URL and DATABASE_URL are ignored."},
     {"completion", "SHELL", "", completion, "print the completion script for bash, zsh or fish",
      "To enable completion in the current shell, run eval \"$(fence completion bash)\", eval "
      "\"$(fence completion zsh)\" or fence completion fish | source."},
@@ -111,7 +111,7 @@ const std::vector<Flag> flags = {
     {"timeout", 't', "TIME", "statement timeout (default: 30s; verify: 24h)"},
     {"limit", 'n', "N", "rows per table (default: all; status 100, history 50, tail 10, top 8)"},
     {"all", 'A', "", "list every key and job, also keys without an owner"},
-    {"since", 'a', "TIME", "only the last TIME"},
+    {"since", 'a', "TIME", "only the last TIME, or from a time such as 2026-12-31T16:00Z"},
     {"timeline", 'g', "", "draw a lane for each label"},
     {"follow", 'f', "", "keep printing new entries"},
     {"interval", 'i', "TIME", "time between refreshes (default: 1s)"},

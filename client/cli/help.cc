@@ -11,9 +11,13 @@ constexpr const char* purpose =
     "inspect and manage key ownership in a PostgreSQL or SQLite database";
 
 constexpr const char* time_text =
-    "TIME is one or more numbers, each followed by ms, s, m, h or d, as in 1h30m or 1.5s. A bare "
-    "number means milliseconds, but --since, --older-than and the options that are specific to "
-    "run need a unit.";
+    "TIME is one or more numbers, each with a unit (ms, s, m or min, h, d, w) or its full name, as "
+    "in 1h30m, 1.5s or \"2 days\". A bare number means milliseconds, but --since, --older-than and "
+    "the options that are specific to run need a unit.";
+
+constexpr const char* url_text =
+    "URL can also be that of SQLAlchemy, JDBC or Prisma, or \"host=HOST dbname=DB\". If neither "
+    "--url, FENCE_URL nor PGHOST names a database, DATABASE_URL is read.";
 
 constexpr const char* shells = "bash zsh fish";
 
@@ -124,7 +128,7 @@ std::string help(const Command* command) {
   for (const Flag& flag : flags) {
     text += takes(command, flag) ? item(spelled(flag), 19, flag.text) : "";
   }
-  text += "\n" + wrapped(time_text) + "\nexit status:\n";
+  text += "\n" + wrapped(url_text) + "\n" + wrapped(time_text) + "\nexit status:\n";
   for (size_t status = 0; status < exit_texts.size(); ++status) {
     text += item(std::to_string(status), 3, exit_texts[status]);
   }
@@ -150,7 +154,7 @@ Exit manual(const Arguments& /*arguments*/) {
     page += roff_item(spelled(flag), flag.text);
   }
   page +=
-      std::string(".PP\n") + time_text + "\n.SH ENVIRONMENT\n" +
+      std::string(".PP\n") + url_text + "\n.PP\n" + time_text + "\n.SH ENVIRONMENT\n" +
       roff_item("FENCE_URL", "the database to use if --url is not given") +
       roff_item("FENCE_WRITER", "the writer (a UUID) that claim, drain and evict use") +
       roff_item("FENCE_NAMESPACE, FENCE_KEY, FENCE_EPOCH, FENCE_WRITER",
@@ -158,8 +162,11 @@ Exit manual(const Arguments& /*arguments*/) {
       roff_item("FENCE_RUNS",
                 "set by run, so that a run inside it does not wait for the same key") +
       roff_item("PGHOST, PGUSER, ...",
-                "defaults for the parts that a postgresql:// URL omits. Without a URL, PGHOST, "
-                "PGHOSTADDR or PGSERVICE must name the server.") +
+                "defaults for the parts that a postgresql:// URL omits. Without --url or "
+                "FENCE_URL, PGHOST, PGHOSTADDR or PGSERVICE can name the server.") +
+      roff_item("FENCE_RUN_URL",
+                "set by run to the URL of its database, and used if none of the above names one") +
+      roff_item("DATABASE_URL", "the PostgreSQL database to use if nothing else names one") +
       roff_item("TMPDIR", "where a listing of more than 1000 rows is kept until it is printed") +
       ".SH EXIT STATUS\n";
   for (size_t status = 0; status < exit_texts.size(); ++status) {

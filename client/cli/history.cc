@@ -1,7 +1,9 @@
 // `fence history`: the view fence_history as a table, or as the rows of a timeline.
 #include <algorithm>
+#include <ctime>
 
 #include "client/cli/timeline.h"
+#include "client/cli/times.h"
 #include "client/cli/views.h"
 
 namespace fence::cli {
@@ -34,15 +36,34 @@ std::string end_in_ms(const Database& database) {
   return "coalesce(" + in_ms(database, "since") + " + held_ms, " + in_ms(database, "at") + ")";
 }
 
+// None if --since is absent or a point in time.
 std::optional<int64_t> period_ms(const Arguments& arguments) {
+  if (parse_time(arguments.text("since"), int64_t{1000} * std::time(nullptr))) {
+    return std::nullopt;
+  }
   const std::optional<Duration> period =
-      arguments.duration("since", std::chrono::seconds(1), Bare::refused, longest_age);
+      arguments.duration("since", Duration(0), Bare::refused, longest_age);
   return period ? std::optional<int64_t>(period->count()) : std::nullopt;
 }
 
+// Where --since begins, by the database's clock.
+std::optional<int64_t> start_ms(const Arguments& arguments, const Database& database,
+                                std::optional<int64_t> period) {
+  if (!arguments.has("since")) {
+    return std::nullopt;
+  }
+  const int64_t now_ms = read_now_ms(database);
+  const std::optional<int64_t> start =
+      period ? now_ms - *period : parse_time(arguments.text("since"), now_ms);
+  if (!start || *start > now_ms) {
+    throw ProgrammingError("--since is later than the database's time, " + iso_time(now_ms) +
+                           "; hint: a time is in UTC unless it has a zone, such as +01:00");
+  }
+  return start;
+}
+
 // Oldest first. for_text: by their ends, and with the further columns end_ms and free_ms.
-Section latest_rows(const Views& views, std::optional<int64_t> period, bool one_key,
-                    bool for_text) {
+Section latest_rows(const Views& views, std::optional<int64_t> start, bool one_key, bool for_text) {
   const Database& database = views.database();
   const auto time = [&](const char* column) {
     return database.engine() == Engine::sqlite ? column : in_utc(column);
@@ -54,10 +75,8 @@ Section latest_rows(const Views& views, std::optional<int64_t> period, bool one_
     columns += ", " + end_in_ms(database) + " AS end_ms, " + in_ms(database, "at") + " - " +
                end_in_ms(database) + " AS free_ms";
   }
-  const std::string recent = period
-                                 ? "AND " + in_ms(database, "at") + " >= " + now_in_ms(database) +
-                                       " - " + std::to_string(*period)
-                                 : "";
+  const std::string recent =
+      start ? "AND " + in_ms(database, "at") + " >= " + std::to_string(*start) : "";
   // One key's ownerships have ended in the order of seq, even if the clock was set back.
   const std::string by_time =
       std::string(for_text ? "end_ms DESC, " : "") + "parts.at DESC, 1 DESC, 2 DESC, ";
@@ -179,13 +198,12 @@ int64_t count_unrecorded(const Views& views) {
   return count.is_null() ? 0 : count.integer();
 }
 
-std::string timeline_of(const Views& views, Timeline timeline) {
+std::string timeline_of(const Views& views, Timeline timeline, std::optional<int64_t> start) {
   const Database& database = views.database();
   std::string in_period;
   std::string has_predecessor = "0";
-  if (timeline.period_ms) {
-    const std::string from =
-        " >= " + now_in_ms(database) + " - " + std::to_string(*timeline.period_ms);
+  if (start) {
+    const std::string from = " >= " + std::to_string(*start);
     // A depose or a failover is marked when it happened, which can be after the lease's end.
     in_period = " WHERE " + end_in_ms(database) + from +
                 " OR cause IN ('deposed', 'failover') AND " + in_ms(database, "at") + from;
@@ -221,9 +239,13 @@ std::string timeline_of(const Views& views, Timeline timeline) {
   });
   timeline.unrecorded_releases = count_unrecorded(views);
   if (timeline.tenures.empty() && timeline.unrecorded_releases == 0) {
-    return "history: " + rows.if_empty + "\n";
+    return "history: " + views.noting_unknown_key(rows).if_empty + "\n";
   }
   timeline.now_ms = read_now_ms(database);
+  if (start) {
+    timeline.period_ms = std::clamp<int64_t>(timeline.period_ms.value_or(timeline.now_ms - *start),
+                                             1000, Duration(longest_age).count());
+  }
   return draw(timeline);
 }
 
@@ -239,22 +261,23 @@ Exit history(const Arguments& arguments) {
   const std::optional<int64_t> period = period_ms(arguments);
   const Views views(arguments, 50);
   require_view(views.database(), "fence_history", "history", "0.4.0");
+  const std::optional<int64_t> start = start_ms(arguments, views.database(), period);
   if (arguments.has("timeline")) {
     Timeline timeline;
     timeline.period_ms = period;
     timeline.most_lanes = arguments.number("limit", static_cast<int64_t>(timeline.most_lanes), 1);
-    print(timeline_of(views, timeline));
+    print(timeline_of(views, timeline, start));
     return Exit::done;
   }
   const bool one_key = views.names_one_key();
-  const Section rows = latest_rows(views, period, one_key, !json);
+  const Section rows = latest_rows(views, start, one_key, !json);
   if (json) {
     return show({rows}, arguments);
   }
   Section table = as_table(rows, views, operands, one_key);
   table.has_more = rows.has_more;
   write(rows.has_more ? "(older rows not shown; raise --limit)\n" : "");
-  return show({table}, arguments);
+  return show({views.noting_unknown_key(table)}, arguments);
 }
 
 }  // namespace fence::cli

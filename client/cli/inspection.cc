@@ -33,7 +33,7 @@ Report activity(const Views& views, const Arguments& arguments, int64_t most_job
 
 // The keys come first, so that the rest is still on the screen at the end.
 Report full_listing(const Views& views, const Arguments& arguments) {
-  const Section keys = views.with_shards(views.keys());
+  const Section keys = views.noting_unknown_key(views.with_shards(views.keys()));
   Report report = activity(views, arguments, arguments.number("limit", INT64_MAX));
   report.insert(report.begin(), {views.description(), keys});
   return report;
@@ -49,6 +49,8 @@ Report overview(const Views& views, const Arguments& arguments) {
       !others.result.rows.empty() || others.has_more) {
     report.back().if_empty = "none with an owner";
     report.push_back(others);
+  } else {
+    report.back() = views.noting_unknown_key(report.back());
   }
   if (!arguments.has("limit")) {
     for (Section& section : report) {
@@ -66,7 +68,12 @@ Exit status(const Arguments& arguments) {
   return show(full ? full_listing(views, arguments) : overview(views, arguments), arguments);
 }
 
-Exit holders(const Arguments& arguments) { return show({Views(arguments).holders()}, arguments); }
+Exit holders(const Arguments& arguments) {
+  const Views views(arguments);
+  const bool uses_operands = views.database().engine() == Engine::postgresql;
+  return show({uses_operands ? views.noting_unknown_key(views.holders()) : views.holders()},
+              arguments);
+}
 
 Exit shards(const Arguments& arguments) {
   const Views views(arguments);
@@ -80,7 +87,7 @@ Exit locks(const Arguments& arguments) {
 
 Exit refusals(const Arguments& arguments) {
   const Views views(arguments);
-  return show({views.refusals(), views.counts()}, arguments);
+  return show({views.noting_unknown_key(views.refusals()), views.counts()}, arguments);
 }
 
 Exit verify(const Arguments& arguments) {

@@ -78,7 +78,14 @@ Exit depose(const Arguments& arguments) {
   const std::string sql = "SELECT " + database.qualified("fence_depose($1, $2, $3)");
   const Value deposed =
       with_progress("deposing", {}, [&] { return database.query(sql, what); }).value();
-  show_answer(arguments, {"deposed"}, {deposed});
+  const std::string find =
+      "SELECT 1 FROM " + database.qualified("oplog_status") + " WHERE namespace = $1 AND key = $2";
+  if (deposed.integer() == 0 && !arguments.has("json") &&
+      read_primary(database, find, {operands[0], operands[1]}).rows.empty()) {
+    show_answer(arguments, {"deposed", "reason"}, {deposed, "no such key"});
+  } else {
+    show_answer(arguments, {"deposed"}, {deposed});
+  }
   return deposed.integer() != 0 ? Exit::done : Exit::found;
 }
 

@@ -5,6 +5,7 @@
 #include <cstring>
 #include <mutex>
 
+#include "client/cli/address.h"
 #include "client/cli/process_group.h"
 #include "client/cli/progress_file.h"
 #include "client/cli/views.h"
@@ -132,12 +133,15 @@ void require_not_nested(const Database& database, const Arguments& arguments, co
   }
 }
 
-std::vector<std::string> variables_of(const Owner& owner) {
+std::vector<std::string> variables_of(const Owner& owner, const std::string& url) {
   WriterHash hash{};
   parse_writer(owner.writer(), &hash);
   const std::string outer = environment(outer_runs);
-  return {"FENCE_NAMESPACE=" + owner.log().ns(), "FENCE_KEY=" + owner.log().key(),
-          "FENCE_EPOCH=" + std::to_string(owner.epoch()), "FENCE_WRITER=" + owner.writer(),
+  return {"FENCE_NAMESPACE=" + owner.log().ns(),
+          "FENCE_KEY=" + owner.log().key(),
+          "FENCE_EPOCH=" + std::to_string(owner.epoch()),
+          "FENCE_WRITER=" + owner.writer(),
+          run_url_variable + ("=" + url_for_child(url)),
           outer_runs + ("=" + outer) + (outer.empty() ? "" : " ") + fingerprint(hash).text};
 }
 
@@ -266,7 +270,7 @@ Exit run_as_owner(ProcessGroup* group, Owner* owner, Engine engine, const Argume
     file.emplace(arguments.text("progress-file"));
   }
   group->set_deadline(kill_time(*owner, plan.session.lease));
-  group->start(command, variables_of(*owner));
+  group->start(command, variables_of(*owner, arguments.url()));
   std::optional<Error> loss = supervise(group, *owner, plan.session.lease, file);
   if (!loss && group->missed_deadline()) {
     loss = Refused("the lease was not renewed in time and may expire");

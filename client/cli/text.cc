@@ -41,7 +41,51 @@ std::string escaped(const std::string& bytes, Escape escape) {
   }
 }
 
+// How many letters must be added, removed, replaced or swapped with their neighbour.
+size_t edit_distance(const std::string& from, const std::string& to) {
+  std::vector<std::vector<size_t>> edits(from.size() + 1, std::vector<size_t>(to.size() + 1));
+  for (size_t i = 0; i <= from.size(); ++i) {
+    for (size_t j = 0; j <= to.size(); ++j) {
+      if (i == 0 || j == 0) {
+        edits[i][j] = i + j;
+        continue;
+      }
+      edits[i][j] = std::min({edits[i - 1][j] + 1, edits[i][j - 1] + 1,
+                              edits[i - 1][j - 1] + (from[i - 1] == to[j - 1] ? 0 : 1)});
+      if (i > 1 && j > 1 && from[i - 1] == to[j - 2] && from[i - 2] == to[j - 1]) {
+        edits[i][j] = std::min(edits[i][j], edits[i - 2][j - 2] + 1);
+      }
+    }
+  }
+  return edits.back().back();
+}
+
 }  // namespace
+
+std::string lowercase(std::string text) {
+  for (char& letter : text) {
+    letter = letter >= 'A' && letter <= 'Z' ? static_cast<char>(letter - 'A' + 'a') : letter;
+  }
+  return text;
+}
+
+std::vector<std::string> closest(const std::string& word, const std::vector<std::string>& names) {
+  const std::string lower = lowercase(word);
+  size_t least = word.size() > 5 ? 2 : 1;
+  std::vector<std::string> found;
+  for (const std::string& name : names) {
+    const size_t edits =
+        !word.empty() && name.rfind(lower, 0) == 0 ? 0 : edit_distance(lower, name);
+    if (edits < least) {
+      least = edits;
+      found.clear();
+    }
+    if (edits == least) {
+      found.push_back(name);
+    }
+  }
+  return found;
+}
 
 size_t width(const std::string& text) {
   if (std::all_of(text.begin(), text.end(), is_plain)) {

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
 namespace fence::cli {
 
@@ -16,6 +17,10 @@ std::string hex(const std::string& bytes);
 std::string printable_json(const std::string& json);
 // The columns of a terminal that a printable line takes.
 size_t width(const std::string& text);
+// Changes only ASCII letters.
+std::string lowercase(std::string text);
+// The names that the word most likely misspells or abbreviates. Empty if none is close.
+std::vector<std::string> closest(const std::string& word, const std::vector<std::string>& names);
 
 // Milliseconds since 1970, as in 2026-12-30T12:00:00Z.
 std::string iso_time(int64_t ms);

@@ -176,6 +176,16 @@ bool Views::names_one_key() const {
          found.result.value().text() != operands_[0];
 }
 
+Section Views::noting_unknown_key(Section section) const {
+  if (!operands_.empty() && section.result.rows.empty() && section.if_empty == "none" &&
+      select("keys", "namespace", "oplog_status", {"namespace", "key"}, "", 1)
+          .result.rows.empty()) {
+    const bool names_key = operands_.size() > 1 || operands_[0].find('/') != std::string::npos;
+    section.if_empty += names_key ? " (no such key)" : " (no keys in this namespace)";
+  }
+  return section;
+}
+
 Section Views::keys() const {
   return select("keys", "*", "oplog_status", {"namespace", "key"}, "ORDER BY 1, 2");
 }

@@ -45,6 +45,8 @@ class Views {
 
   // A single operand is NAMESPACE/KEY if it matches one key, and is not that key's namespace.
   bool names_one_key() const;
+  // An empty section then says if the operands match no key, as after a typing error.
+  Section noting_unknown_key(Section section) const;
 
   Section keys() const;
   // The first `most` keys that have an owner, with or without a running lease.

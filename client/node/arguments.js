@@ -4,11 +4,14 @@ const { inspect } = require('node:util');
 /** @import { FollowOptions, JoinOptions, LeadOptions, OnceOptions } from './index' */
 
 const DAY = 86_400_000;
-/** @type {Record<string, number>} */
-const UNITS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: DAY };
-// Python and the command read the same texts: see regress/conformance/vectors/durations.json.
-const PART = /(\d+(?:\.\d*)?)(ms|s|m|h|d)/g;
-const DURATION = new RegExp(`^(0|(${PART.source})+)$`);
+// The other clients read the same texts: see regress/conformance/vectors/durations.json.
+const UNITS = new Map(Object.entries({
+  'ms msec msecs millisecond milliseconds': 1, 's sec secs second seconds': 1000,
+  'm min mins minute minutes': 60_000, 'h hr hrs hour hours': 3_600_000, 'd day days': DAY,
+  'w week weeks': 7 * DAY,
+}).flatMap(([spellings, ms]) => spellings.split(' ').map((unit) => [unit, ms])));
+const PART = /(\d+(?:\.\d*)?) *([A-Za-z]+) */g;
+const DURATION = new RegExp(`^(0| *(${PART.source})+)$`);
 const FORMS = "milliseconds, as a number or as text such as '30s' or '1h30m'";
 
 /** @type {(name: string, value: unknown) => string} */
@@ -69,7 +72,11 @@ function duration(value) {
   if (typeof value === 'number') return value;
   if (typeof value !== 'string' || !DURATION.test(value)) return NaN;
   let sum = 0;
-  for (const [, count, unit] of value.matchAll(PART)) sum += Number(count) * UNITS[unit];
+  for (const [, count, unit] of value.matchAll(PART)) {
+    const ms = UNITS.get(unit.toLowerCase());
+    if (!ms || unit === 'M') return NaN;  // M could be a minute or a month
+    sum += Number(count) * ms;
+  }
   return sum && Math.max(Math.round(sum), 1);
 }
 

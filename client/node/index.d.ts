@@ -35,8 +35,8 @@ export type Key = string | number | bigint;
  */
 export type Tick = number | bigint | Date;
 /**
- * Milliseconds, or text with the units ms, s, m, h and d, such as `'1h30m'`. Every call accepts
- * both.
+ * Milliseconds, or text with units from ms to weeks, such as `'1h30m'` or `'5 min'`. Every call
+ * accepts both.
  *
  * The types of options hold numbers by default. To declare a variable whose options hold text,
  * write a type such as `SessionOptions<Duration>`.
@@ -662,9 +662,9 @@ export class Owner<Db = any> {
   /**
    * Asserts the key in your own open transaction.
    *
-   * If the transaction is still open when the key is released, the release commits with the
-   * transaction, and so does the tick of `once`. If the transaction then rolls back, the key stays
-   * taken until its lease expires.
+   * Your transaction may end after the work. The key then stays yours until that transaction
+   * commits, and the same commit marks the tick of `once` as done. If the transaction rolls back
+   * instead, the key stays taken until its lease expires.
    *
    * With better-sqlite3, also under Drizzle, the call is synchronous, and you must first call
    * `load` on the connection.

@@ -7,6 +7,12 @@ from client.command import FENCE
 from pgserver import PORT
 
 
+@pytest.fixture(autouse=True)
+def hide_the_developers_database(monkeypatch):
+    for name in "DATABASE_URL", "FENCE_RUN_URL":
+        monkeypatch.delenv(name, raising=False)
+
+
 @pytest.fixture(name="run")
 def run_in_background(url, start, tmp_path, monkeypatch):
     monkeypatch.setenv("FENCE_URL", url)

@@ -115,7 +115,7 @@ def test_only_a_role_that_may_not_look_is_told_so(owned, engine, url, request):
 def test_a_url_with_another_drivers_parameters(url):
     address, parameters = url.split("?")
     fence(f"status -d {address}?schema=public&{parameters}&connection_limit=5&pgbouncer=true")
-    for name in "schema", "sslaccept":
+    for name in "unheard_of", "sslaccept":
         assert f'libpq has no parameter "{name}"' in fence(f"status -d {url}&{name}=other", status=2)
 
 
@@ -349,14 +349,39 @@ def test_wrong_command_line(line):
 
 @pytest.mark.parametrize("line, complaint", [
     ("status --json=true", "--json=true is not valid, because --json takes no value"),
-    ("status -j=true", "-j takes no value"), ("status -json 5", "-json is not a valid option"),
-    ("status --ulr=secret", "--ulr is not a valid option"), ("status -jt", "-jt requires a value"),
+    ("status -j=true", "-j takes no value"), ("frobnicate", "unknown command frobnicate"),
+    ("status --folow=secret", "--folow is not a valid option"), ("status -jt", "-jt requires a value"),
     ("doctor -f", "doctor does not accept -f"), ("status -n ten", '-n must be an integer from 0 to 9223372036854775807, not "ten"'),
-    ("status --timeout=5sec", '--timeout must be a duration such as 500ms, 30s or 1h30m, from 1ms to 24h, not "5sec"'),
+    ("status --timeout=5M", '--timeout must be a duration such as 500ms, 30s or 1h30m, from 1ms to 24h, not "5M"'),
     ("tail n/k", "tail takes NAMESPACE KEY, with a space and not a slash before KEY"),
     ("top -i 86400001", '-i must be a duration such as 500ms, 30s or 1h30m, from 1ms to 24h, not "86400001"')])
 def test_a_complaint_names_what_was_typed(line, complaint):
     assert answer(line, status=2)["message"] == f"{complaint}; hint: run `fence --help`"
+
+
+@pytest.mark.parametrize("line, complaint, meant", [
+    ("staus", "unknown command staus", "status"), ("HIST", "unknown command HIST", "history"),
+    ("de", "unknown command de", "depose or demo"), ("version", "unknown command version", "--version"),
+    ("status --ulr=secret", "--ulr is not a valid option", "--url"),
+    ("status -json 5", "-json is not a valid option", "--json"),
+    ("--min_intervall=1h run", "--min_intervall is not a valid option", "--min-interval"),
+    ("run --l", "--l is not a valid option", "--lease or --label")])
+def test_a_misspelling_gets_a_suggestion(line, complaint, meant):
+    assert answer(line, status=2)["message"] == f"{complaint}; hint: did you mean {meant}?"
+
+
+@AND_SQL_EDITION
+@pytest.mark.usefixtures("owned")
+def test_a_misspelt_key_is_named_as_such(engine):
+    more = {"sqlite": [], "sql": ["holders"], "postgresql": ["holders", "refusals"]}[engine]
+    for command in "history", "history --timeline", "status", *more:
+        for key in "n typo", "n/typo":
+            assert "none (no such key)" in fence(f"{command} {key}")
+        assert "none (no keys in this namespace)" in fence(f"{command} typo")
+        assert "(no " not in fence(f"{command} n/k") + fence(f"{command} n")
+    assert "no such key" in fence("depose n typo", status=1)
+    assert answer("depose n typo", status=1) == {"depose": {"deposed": False}}
+    assert answer("history n typo") == {"history": []}
 
 
 @pytest.mark.parametrize("spelling", [

@@ -4,7 +4,7 @@ import re
 import shutil
 import sqlite3
 import time
-from datetime import datetime, timezone
+from datetime import datetime, timedelta, timezone
 
 import pytest
 import variant
@@ -58,8 +58,8 @@ now +3 +web-3 +{SPAN}
 
 @AND_SQL_EDITION
 def test_operands_limit_and_labels(keys, database):
-    assert (fence("history n"), answer("history")) == ("history: none\n", {"history": []})
-    assert fence("history n --timeline") == "history: none\n"
+    assert (fence("history"), answer("history")) == ("history: none\n", {"history": []})
+    assert fence("history n --timeline") == "history: none (no keys in this namespace)\n"
     label = "\x1b[2J\r\n\u202e"
     for name, key in (label, "k"), ("7", "k"), (None, "l"):
         keys.take(name, key)
@@ -196,7 +196,27 @@ at                    epoch  owner  held   ended                                
 2020-01-02T00:00:00Z  5      a      -      superseded                             epoch 9
 """
     assert [row[2] for row in cells("history n --limit 4")[2:]] == ["4", "1", "3", "5"]
-    assert fence("history n k --since 1d") == "history: none\n"
+    assert fence("history --since 1d") == "history: none\n"
+    for since, count in {"2020-01-02T00:00:00Z": 5, "2020-01-02T00:00:00.001000Z": 0,
+                         "2020-01-02": 5, "2020-01-02 00:01 UTC": 0, "2020-01-02 01:00:00+01": 5,
+                         "2020-01-02T05:30+05:30": 5, "2020-01-01T19:01-0500": 0,
+                         "1577923200000": 5, "1577923200001": 0, "300ms": 0}.items():
+        assert len(answer(f"history --since '{since}'")["history"]) == count, since
+
+
+@AND_SQL_EDITION
+def test_since_takes_the_times_that_are_printed(keys, database, monkeypatch):
+    monkeypatch.setenv("TZ", "EST5")
+    keys.take("a", "k")
+    database.call("fence_depose", "n", "k")
+    [row] = answer("history n")["history"]
+    assert answer(f"history n --since {row['at']}")["history"] == [row]
+    earlier = datetime.now(timezone.utc) - timedelta(hours=22)
+    for form, start in ("%FT%TZ", "%T"), ("%T", "%T"), ("%R", "%R:00"), ("%m-%d", "00:00:00"):
+        drawn = fence(f"history n --timeline --since {earlier:{form}}")
+        assert drawn.startswith(f"{earlier:%FT{start}}Z to ") and "\na " in drawn
+    assert "\na " in fence("history n --timeline --since 0001-01-01")
+    assert "later than the database's time" in fence("history --since 9999-12-31", status=2)
 
 
 @NOT_ON_SQLITE
@@ -216,5 +236,7 @@ def test_an_older_file_is_told_its_upgrade(tmp_path):
 
 def test_wrong_options():
     for line, complaint in (("--timeline", "NAMESPACE"), ("n --timeline --json", "no JSON"),
-                            ("--since 60", "such as 500ms")):
+                            ("--since 60", "such as 500ms"),
+                            *((f"--since {text}", "or a time such as") for text in (
+                                "2026-02-30", "2026-00-01", "2026-12-31T", "24:00", "16:00CET"))):
         assert complaint in fence(f"history {line}", status=2)

@@ -182,6 +182,6 @@ def test_a_wrong_sweep_removes_nothing(database):
             ("orders o-0 -o 0s", "takes NAMESPACE"), ("'' -o 0s", "ZF010"),
             ("orders -o 0s --limit 1", "does not accept --limit"),
             *((f"orders --older-than={age}", "must be a duration")
-              for age in ("1", "", "-1d", "1w", "3661d"))):
+              for age in ("1", "", "-1d", "1M", "3661d"))):
         assert complaint in fence(f"sweep {line}", status=2)
     assert fence("sweep orders -o 0s --j") == '{"sweep":{"removed":1}}\n', "--j stays --json"

@@ -18,7 +18,7 @@ from psycopg.conninfo import conninfo_to_dict
 VECTORS = json.loads((variant.TOP / "regress/conformance/vectors/durations.json").read_bytes())
 INTERVALS = {text: ms for text, ms in VECTORS["milliseconds"].items() if ms}
 ZEROS = VECTORS["milliseconds"].keys() - INTERVALS.keys()
-SENT = re.compile(r"\$2 = 'min_interval (\S+)', .*? \$5 = '(\d+)'")
+SENT = re.compile(r"\$2 = 'min_interval ([^']+)', .*? \$5 = '(\d+)'")
 NODE = """
 const [, address, jobs] = process.argv, { dbname: database, ...others } = JSON.parse(address);
 const { Session } = require('fencedb'), { Client } = require('pg');

@@ -12,15 +12,18 @@ from uuid import UUID
 from ._logger import logger, warn_once
 
 Duration = Union[float, str, timedelta]
-"""Seconds, a timedelta, or text with the units ms, s, m, h and d, such as `"1h30m"`."""
+"""Seconds, a timedelta, or text with units from ms to weeks, such as `"1h30m"` or `"5 min"`."""
 Key = Union[str, int, UUID]
 """A key is stored as text, so `17` and `"17"` are the same key."""
 Tick = Union[int, datetime]
 """Identifies a run of a job. A datetime must have a time zone, and counts as whole Unix seconds."""
 
-UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
-# Node and the command read the same texts: see regress/conformance/vectors/durations.json.
-PART = r"(\d+(?:\.\d*)?)(ms|s|m|h|d)"
+# The other clients read the same texts: see regress/conformance/vectors/durations.json.
+UNITS = {name: length for length, names in {
+    0.001: "ms msec msecs millisecond milliseconds", 1: "s sec secs second seconds",
+    60: "m min mins minute minutes", 3600: "h hr hrs hour hours", 86400: "d day days",
+    604800: "w week weeks"}.items() for name in names.split()}
+PART = r"(\d+(?:\.\d*)?) *([A-Za-z]+) *"
 
 
 def parse_duration(name: str, value: Duration | None) -> float:
@@ -28,9 +31,11 @@ def parse_duration(name: str, value: Duration | None) -> float:
     if value is None:
         return math.inf
     if isinstance(value, str):
-        if not re.fullmatch(f"0|({PART})+", value):
+        # M could be a minute or a month.
+        if not re.fullmatch(f"0| *({PART})+", value) or any(
+                unit == "M" or unit.lower() not in UNITS for _, unit in re.findall(PART, value)):
             raise ValueError(f"{name} must be a duration such as '30s' or '1h30m', not {value!r}")
-        value = sum(float(number) * UNITS[unit] for number, unit in re.findall(PART, value))
+        value = sum(float(number) * UNITS[unit.lower()] for number, unit in re.findall(PART, value))
     elif isinstance(value, timedelta):
         value = value.total_seconds()
     elif isinstance(value, bool) or not hasattr(value, "__float__"):
