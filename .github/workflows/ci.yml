@@ -169,10 +169,12 @@ jobs:
       - uses: actions/download-artifact@v4
         with:
           name: fence-${{ github.ref_name }}
+      - id: default
+        run: echo "registry=$(npm config get registry)" >>"$GITHUB_OUTPUT"
       - uses: actions/setup-node@v4
         with:
           node-version: 24  # an older one's npm has no trusted publishing
-          registry-url: https://registry.npmjs.org
+          registry-url: ${{ steps.default.outputs.registry }}
       - run: npm publish --provenance --access public "./${{ matrix.package }}-${GITHUB_REF_NAME#v}.tgz"
         env:
           NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
@@ -232,15 +234,18 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      # Without a registry, the login would send GitHub's token to Docker's.
+      - if: vars.IMAGE_REGISTRY == ''
+        run: echo 'set the variable IMAGE_REGISTRY; see CONTRIBUTING.md' && exit 1
       - uses: docker/login-action@v3
         with:
-          registry: ghcr.io
+          registry: ${{ vars.IMAGE_REGISTRY }}
           username: ${{ github.actor }}
           password: ${{ github.token }}
       - uses: docker/metadata-action@v5
         id: image
         with:
-          images: ghcr.io/${{ github.repository }}
+          images: ${{ vars.IMAGE_REGISTRY }}/${{ github.repository }}
           tags: type=semver,pattern={{version}}
       - uses: docker/build-push-action@v6
         with:
