@@ -88,7 +88,7 @@ EVERY_SUITE := $(SUITES:%=regress/%)
 check: built  ## while you work: every feature, each client, lint; 5 min
 	@$(call pytest,quick) -m quick $(EVERY_SUITE)
 
-## .ci/run: for a pull request: adds slow tests and sanitizers; 50 min
+## .ci/run: for a pull request: adds slow tests and sanitizers; 75 min
 CI_TARGETS := check check-tidy check-slow check-sanitize check-asserts check-newest-major check-newest-libraries \
   check-oldest-frameworks check-java
 
