@@ -80,8 +80,8 @@ Exit depose(const Arguments& arguments) {
       with_progress("deposing", {}, [&] { return database.query(sql, what); }).value();
   const std::string find =
       "SELECT 1 FROM " + database.qualified("oplog_status") + " WHERE namespace = $1 AND key = $2";
-  if (deposed.integer() == 0 && !arguments.has("json") &&
-      read_primary(database, find, {operands[0], operands[1]}).rows.empty()) {
+  const auto key = [&] { return read_primary(database, find, {operands[0], operands[1]}); };
+  if (deposed.integer() == 0 && !arguments.has("json") && is_known_empty(key)) {
     show_answer(arguments, {"deposed", "reason"}, {deposed, "no such key"});
   } else {
     show_answer(arguments, {"deposed"}, {deposed});

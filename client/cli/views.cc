@@ -67,6 +67,17 @@ Result read_primary(const Database& database, const std::string& sql, const Valu
   return pool.run(pool.on_primary({sql, values}), Effect::none);
 }
 
+bool is_known_empty(const std::function<Result()>& read) {
+  try {
+    return read().rows.empty();
+  } catch (const ProgrammingError& error) {
+    if (error.detail().state != "42501") {
+      throw;
+    }
+    return false;
+  }
+}
+
 bool has_view(const Database& database, const std::string& name) {
   const char* find = database.engine() == Engine::postgresql
                          ? "SELECT pg_catalog.to_regclass($1)"
@@ -177,9 +188,11 @@ bool Views::names_one_key() const {
 }
 
 Section Views::noting_unknown_key(Section section) const {
+  const auto first_key = [&] {
+    return select("keys", "namespace", "oplog_status", {"namespace", "key"}, "", 1).result;
+  };
   if (!operands_.empty() && section.result.rows.empty() && section.if_empty == "none" &&
-      select("keys", "namespace", "oplog_status", {"namespace", "key"}, "", 1)
-          .result.rows.empty()) {
+      is_known_empty(first_key)) {
     const bool names_key = operands_.size() > 1 || operands_[0].find('/') != std::string::npos;
     section.if_empty += names_key ? " (no such key)" : " (no keys in this namespace)";
   }

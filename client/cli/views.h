@@ -2,12 +2,17 @@
 #ifndef FENCE_CLI_VIEWS_H
 #define FENCE_CLI_VIEWS_H
 
+#include <functional>
+
 #include "client/cli/report.h"
 
 namespace fence::cli {
 
 // Database::read for a query that a router must not send to a standby, as is every one here.
 Result read_primary(const Database& database, const std::string& sql, const Values& values = {});
+// For a read that only explains an answer. False if the role lacks the privilege for it, because
+// the answer itself may need fewer privileges.
+bool is_known_empty(const std::function<Result()>& read);
 
 // fence_capabilities(). ProgrammingError where Fence is not installed.
 Json capabilities(const Database& database);

@@ -108,6 +108,9 @@ def test_only_a_role_that_may_not_look_is_told_so(owned, engine, url, request):
         assert "visible" not in fence(f"status own {as_role}") + fence(f"status own/k {as_role}")
         fence(f"claim own k 1 {as_role}")
         assert len(answer(f"status {as_role}")["keys"]) == 1
+        owned.rows(f"REVOKE SELECT ON fence.oplog_status FROM {role}")
+        assert "no such key" not in fence(f"depose own typo {as_role}", status=1)
+        assert fence(f"holders own typo {as_role}") == "holders: none\n"
 
 
 @NOT_ON_SQLITE
