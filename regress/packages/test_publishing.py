@@ -151,11 +151,10 @@ def test_the_packaged_readme_links_to_the_files_of_the_tag(built, trial):
 def test_meta_json_passes_the_validator_of_pgxn(built, folder):
     meta = json.loads(for_pgxn(built, "META.json"))
     assert (meta["maintainer"], meta["resources"]["repository"]["web"]) == (MAINTAINER, ADDRESS)
-    validator = tool("validate_pgxn_meta", "pgxn-meta")
+    validator = tool("pgxn_meta", "pgxn-meta")
     for fault in {}, {"license": "none such"}:
         (folder / "META.json").write_text(json.dumps(meta | fault))
-        run("perl", "-I", validator.parents[1] / "lib/perl5", validator, "META.json", cwd=folder,
-            fails=bool(fault))
+        run(validator, "META.json", cwd=folder, fails=bool(fault))
 
 
 @pytest.fixture
