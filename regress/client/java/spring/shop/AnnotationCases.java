@@ -40,6 +40,14 @@ final class AnnotationCases extends Cases {
   }
 
   @Case
+  void eachPartOfAKeyHasTheSameTextOnEveryReplica() {
+    assertThat(billing.first(new Object[] {Duration.ZERO})).contains("app/order-PT0S-first");
+    assertThatThrownBy(() -> billing.first(new Object[1])).hasMessageContaining("which is null");
+    assertThatThrownBy(() -> billing.first(new Object[] {new Object()}))
+        .hasMessageContaining("which has no toString");
+  }
+
+  @Case
   void aCheckedExceptionPassesUnchanged() {
     var failure = new IOException();
     assertThatThrownBy(

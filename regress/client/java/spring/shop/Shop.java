@@ -97,6 +97,11 @@ class Shop {
       return Admin.held();
     }
 
+    @Fenced(key = "'order-' + #ids[0] + '-first'")
+    List<String> first(Object[] ids) {
+      return Admin.held();
+    }
+
     @Fenced(key = "#key", minInterval = "${shop.interval}")
     void job(String key, Runnable body) {
       body.run();

@@ -7,10 +7,12 @@ import org.springframework.context.expression.MethodBasedEvaluationContext;
 import org.springframework.core.DefaultParameterNameDiscoverer;
 import org.springframework.core.ParameterNameDiscoverer;
 import org.springframework.expression.EvaluationContext;
+import org.springframework.expression.spel.ExpressionState;
 import org.springframework.expression.spel.SpelNode;
 import org.springframework.expression.spel.ast.CompoundExpression;
 import org.springframework.expression.spel.ast.InlineMap;
 import org.springframework.expression.spel.ast.MethodReference;
+import org.springframework.expression.spel.ast.OpPlus;
 import org.springframework.expression.spel.ast.PropertyOrFieldReference;
 import org.springframework.expression.spel.ast.VariableReference;
 import org.springframework.expression.spel.standard.SpelExpression;
@@ -72,6 +74,7 @@ final class KeyExpression {
             return value;
           }
         };
+    checkJoined(expression.getAST(), new ExpressionState(parameters));
     Object key = expression.getValue(parameters);
     // The text of any other object may differ between replicas.
     if (key instanceof String || key instanceof Number || key instanceof UUID) {
@@ -79,6 +82,21 @@ final class KeyExpression {
     }
     throw invalid(
         "must be a string, a number or a UUID, not " + ObjectUtils.nullSafeClassName(key));
+  }
+
+  /** SpEL's + accepts any object, and Object.toString would give each replica a key of its own. */
+  private void checkJoined(SpelNode node, ExpressionState state) {
+    for (int i = 0; node instanceof OpPlus && i < node.getChildCount(); i++) {
+      SpelNode part = node.getChild(i);
+      checkJoined(part, state);
+      Object value = part.getValue(state);
+      if (value == null) {
+        throw invalid("uses " + part.toStringAST() + ", which is null");
+      }
+      if (value.toString().equals(ObjectUtils.identityToString(value))) {
+        throw invalid("uses " + part.toStringAST() + ", which has no toString; use its ID");
+      }
+    }
   }
 
   private IllegalArgumentException invalid(String reason) {
