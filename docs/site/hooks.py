@@ -23,7 +23,7 @@ PICTURES = (".svg", ".png")
 LONGEST_HIGHLIGHTED = 100_000  # characters; fence.sql would take seconds to build and to show
 # A page's weight in the search, by the first pattern that fits. The search prefers rare words:
 # unweighted, it would rank fence_assert_shard above fence_assert.
-WEIGHTS = {r"docs/guide/leases": 2.5,
+WEIGHTS = {r"docs/guide/(leases|stalls)": 2.5,
            r"docs/\w+/(shards?|locks|delegation|citus)\.": 0.5,
            r"docs/reference/(python|node|go|java|cpp)\.": 0.5,
            r"docs/(guide|reference)/": 1.5,

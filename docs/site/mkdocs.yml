@@ -54,6 +54,7 @@ nav:
   - Guides:
       - docs/guide/programs.md
       - docs/guide/leases.md
+      - docs/guide/stalls.md
       - docs/guide/scheduled.md
       - docs/guide/queues.md
       - docs/guide/protect.md
@@ -72,6 +73,7 @@ nav:
       - docs/guide/fastify.md
       - docs/guide/spring.md
       - docs/guide/current-owner.md
+      - docs/guide/web-servers.md
   - Clients:
       - docs/guide/python.md
       - docs/guide/node.md

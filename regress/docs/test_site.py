@@ -155,7 +155,7 @@ def test_no_program_on_the_front_page_is_cut_off(browser, site):
 def test_each_topic_has_its_page_among_the_first_three_hits(browser, site):
     topics = {"leader election": "guide/leases", "FastAPI": "guide/fastapi",
               "Celery": "guide/django", "Prisma": "guide/nestjs", "ShedLock": "guide/spring",
-              "readiness": "guide/current-owner", "graceful shutdown": "operations/production"}
+              "readiness": "guide/web-servers", "graceful shutdown": "operations/production"}
     browser.get(site)
     hits = {query: [link.get_attribute("href").partition("?")[0].removeprefix(site)
                     for link in search(browser, site, query)[:3]] for query in topics}
@@ -165,7 +165,7 @@ def test_each_topic_has_its_page_among_the_first_three_hits(browser, site):
 
 @pytest.mark.parametrize("query, expected, among_first", [
     ("ZF005", r"docs/reference/errors\.html.*#ZF005$", 1),
-    ("max_stall", r"docs/guide/leases\.html.*#stalls$", 3),
+    ("max_stall", r"docs/guide/stalls\.html", 3),
     ("outbox", r"examples/recipes/.*#.*outbox", 1),
     ("fence_assert", r"docs/reference/\w+\.html.*#fence_assert$", 1)])
 def test_a_search_leads_to_the_right_page(browser, site, query, expected, among_first):

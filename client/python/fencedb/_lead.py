@@ -204,7 +204,7 @@ def lead(connect: Callable[[], Connection], namespace: str, key: Key,
     again every 5 seconds.
 
     With `max_stall`, if `work` stays stuck after the key is lost, `lead` raises the loss, so that a
-    supervisor can restart the process (see docs/guide/leases.md#stalls). To do so it must interrupt
+    supervisor can restart the process (see docs/guide/stalls.md). To do so it must interrupt
     `work`, which needs gevent, or the main thread and the SIGTERM handler of `lead`. Without them
     it logs an error, and goes on waiting for `work`.
 

@@ -1,4 +1,4 @@
-"""Work that hangs, with and without max_stall. docs/guide/leases.md has the timeline."""
+"""Work that hangs, with and without max_stall. docs/guide/stalls.md has the timeline."""
 import re
 
 import pytest
