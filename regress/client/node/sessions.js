@@ -313,6 +313,8 @@ test('bad arguments of a session are named', async (t) => {
     [() => mine.once('app', 1, '2026-01-01', () => {}), /tick must be an integer or a valid Date/],
     [() => mine.once('app', 1, new Date(NaN), () => {}), /tick must be/],
     [() => mine.once('app', 1, null, () => {}), /tick must be/],
+    [() => mine.once('app', 1, { min_interval: '1h' }, () => {}), /or the option minInterval/],
+    [() => mine.once('app', 1, () => {}), /or the option minInterval/],
     [() => mine.once('app', 1, { minInterval: 0 }, () => {}), /minInterval must be 1 to/],
     [() => mine.once('app', 1, 1, { onOvertaken: 1 }, () => {}), /onOvertaken must be a function/],
     [() => lead(connect, 'app', 1, { handleSignals: 0 }, () => {}), /must be a boolean/],
