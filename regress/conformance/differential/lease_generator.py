@@ -79,8 +79,11 @@ class LeaseCalls:
         return [namespace, key, writer, self.pick(*TICKS), self.pick(None, 0), *rest]
 
     def fence_finish(self):
-        run = self.pick(None, "", "1") if self.chance(0.03) else f"{self.pick(*TICKS)}/"
-        return [*self.written(), run, *self.pick([], [None], [""], ["failed"])]
+        if self.chance(0.03):  # only one bad argument, as in fence_once
+            run, owner = self.pick(None, "", "1"), [*self.written()[:2], 1, "w1"]
+        else:
+            run, owner = f"{self.pick(*TICKS)}/", self.written()
+        return [*owner, run, *self.pick([], [None], [""], ["failed"])]
 
     def fence_resign(self):
         where = self.contested()
