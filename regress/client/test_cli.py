@@ -113,15 +113,6 @@ def test_only_a_role_that_may_not_look_is_told_so(owned, engine, url, request):
         assert fence(f"holders own typo {as_role}") == "holders: none\n"
 
 
-@NOT_ON_SQLITE
-@pytest.mark.usefixtures("owned")
-def test_a_url_with_another_drivers_parameters(url):
-    address, parameters = url.split("?")
-    fence(f"status -d {address}?schema=public&{parameters}&connection_limit=5&pgbouncer=true")
-    for name in "unheard_of", "sslaccept":
-        assert f'libpq has no parameter "{name}"' in fence(f"status -d {url}&{name}=other", status=2)
-
-
 def test_status_and_top_on_the_schema_of_0_1_0(owned, engine, tmp_path, monkeypatch):
     if engine == "sqlite":
         old = shutil.copy(variant.TOP / "regress/sqlite/fixtures/0.1.0.db", tmp_path)

@@ -8,6 +8,7 @@ from client.command import FENCE, answer, fence, fence_run
 from commands import succeed
 from pghost import free_port
 from pgserver import LOOPBACK, Server
+from places import NOT_ON_SQLITE
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 pytestmark = pytest.mark.with_asan
@@ -103,3 +104,13 @@ def test_database_url_comes_last(tls, tmp_path, monkeypatch):
             for name, value in variables.items():
                 patch.setenv(name, value)
             assert engine_of_child() == "postgresql"
+
+
+@NOT_ON_SQLITE
+@pytest.mark.usefixtures("database")
+def test_a_url_with_another_drivers_parameters(url):
+    address, parameters = url.split("?")
+    fence(f"status -d {address}?schema=public&{parameters}&connection_limit=5&pgbouncer=true")
+    for name in "unheard_of", "sslaccept":
+        said = fence(f"status -d {url}&{name}=other", status=2)
+        assert f'libpq has no parameter "{name}"' in said
