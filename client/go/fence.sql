@@ -3096,13 +3096,13 @@ RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant;
   began pg_catalog.timestamptz;
-  waited boolean := false;
+  -- Always tested before the record is read. A claim that commits between a read and a later test
+  -- would show in neither.
+  claimed boolean := fence_internal.is_claimed(fence_internal.key_lock(namespace, key));
   locked boolean := false;
   r fence_internal.record;
 BEGIN
-  IF NOT fence_internal.is_claimed(fence_internal.key_lock(namespace, key))
-    AND fence_internal.assert_at_once(namespace, key, epoch, writer, true)
-  THEN
+  IF NOT claimed AND fence_internal.assert_at_once(namespace, key, epoch, writer, true) THEN
     RETURN true;
   END IF;
   me := fence_internal.arguments(namespace, key, epoch, writer);
@@ -3120,10 +3120,10 @@ BEGIN
       RETURN false;
     ELSIF r.site = fence_internal.site() THEN
       -- The commit would have to wait anyway. Waiting now makes the result true to what happens.
-      IF waited OR NOT fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
+      IF NOT claimed THEN
         RETURN fence_internal.add_assertion(r, true, releases => true);
       END IF;
-      waited := fence_internal.await_claim(me, began);
+      claimed := NOT fence_internal.await_claim(me, began);
     -- An owner from before a failover may end its lease, but must not get an assertion.
     ELSIF locked THEN
       PERFORM fence_internal.record_end(r, 'release', 0),

@@ -1,7 +1,7 @@
 """An owner that pauses before COMMIT blocks nothing that its successor does, and cannot commit."""
 import pytest
 from app_scene import LEVELS
-from scene import owner
+from scene import Background, owner, wait_until
 
 EDITION = "sql"
 pytestmark = pytest.mark.every_major
@@ -164,3 +164,23 @@ def test_two_early_checks_in_one_message_lock_the_key_until_the_session_is_evict
     pause(scene, old, LEVELS[0], [APPEND, *steps])
     assert scene.claim(2, by=scene.connect()) == 3
     assert scene.run(old, "COMMIT") in ("57P01", "closed")
+
+
+@pytest.mark.parametrize("call", [WRITES["release"],
+                                  "SELECT fence.fence_resign('n', {key}, {writer})"],
+                         ids=["release", "resign"])
+def test_a_release_that_pauses_after_its_read_notices_the_depose_before_it(scene, call):
+    scene.claim(1)
+    old, operator = scene.installer, scene.connect()
+    assert scene.run(operator, "BEGIN", "SELECT fence.fence_depose('n', {key})",
+                     "SELECT pg_advisory_xact_lock(1)") is None
+    with old.transaction(force_rollback=True):
+        text = scene.ask("SELECT pg_get_functiondef(%s::regprocedure)",
+                         "fence.fence_release(text, text, bigint, text)")
+        read = "r := fence_internal.read_record(me);"
+        assert read in text
+        old.execute(text.replace(read, f"{read} PERFORM pg_advisory_xact_lock(1);"))
+        released = Background(lambda: scene.ask(scene.fill(call), by=old))
+        wait_until(scene.waiting)
+        operator.execute("COMMIT")
+        assert released.get() is False
