@@ -87,16 +87,26 @@ deps:
 
 $(BUILD)/obj/library/%.o: %.cc Makefile | $(SQL)
 	@mkdir -p $(@D)
-	$(CXX) $(LIBRARY) $(EXTRA_CXXFLAGS) -c $< -o $@
+	$(CXX) $(LIBRARY) $(PRECOMPILED_STANDARD:%=-include %) $(EXTRA_CXXFLAGS) -c $< -o $@
 
 $(BUILD)/obj/static/%.o: %.cc Makefile | $(SQL)
 	@mkdir -p $(@D)
-	$(CXX) $(LIBRARY) -DSQLITE_CORE $(EXTRA_CXXFLAGS) -c $< -o $@
+	$(CXX) $(LIBRARY) $(PRECOMPILED_STANDARD:%=-include %) -DSQLITE_CORE $(EXTRA_CXXFLAGS) -c $< -o $@
+
+# Reading these standard headers is over a third of the time that a file takes, so g++ does it once.
+# A test build that compiles only a file or two leaves PRECOMPILED_STANDARD empty.
+COMMON_HEADERS := algorithm cstdint cstring new string_view
+PRECOMPILED_STANDARD := $(if $(filter g++,$(CXX)),$(BUILD)/obj/standard.h)
+$(CORE_OBJ) $(EXT_OBJ) $(STATIC_OBJ): | $(PRECOMPILED_STANDARD:%=%.gch)
+$(BUILD)/obj/standard.h.gch: Makefile
+	@mkdir -p $(@D)
+	printf '#include <%s>\n' $(COMMON_HEADERS) > $(basename $@)
+	$(CXX) $(LIBRARY) $(EXTRA_CXXFLAGS) -x c++-header $(basename $@) -o $@
 
 # GoogleTest takes three times as long to compile with optimization, and twice as long with g++.
 # Debian's valgrind cannot read the DWARF 5 that clang writes.
 TEST_CXX := clang++
-TEST_FLAGS = $(COMMON) -O0 -gdwarf-4 -g1 -U_FORTIFY_SOURCE -Wno-conversion $(EXTRA_CXXFLAGS) \
+TEST_FLAGS = $(COMMON) -O0 -gdwarf-4 -g1 -U_FORTIFY_SOURCE -fno-stack-protector -Wno-conversion $(EXTRA_CXXFLAGS) \
   -DSQLITE_ENABLE_SESSION -DSQLITE_ENABLE_PREUPDATE_HOOK
 PRECOMPILED := $(BUILD)/obj/test/regress/support/precompiled.h
 $(PRECOMPILED).gch: regress/support/precompiled.h Makefile

@@ -29,6 +29,8 @@ $(BUILD)/obj/folder/%.o: % Makefile
 	printf '#include "%s"\n' $(sort $(wildcard $</*.cc)) > $(@:.o=.cc)
 	$(CXX) $(COMMON) $(CLIENT_INCLUDES) $(EXTRA_CXXFLAGS) -c $(@:.o=.cc) -o $@
 
+# The command spends its time waiting for the database, and is the longest compilation.
+$(BUILD)/obj/folder/client/cli.o: CXXFLAGS := $(CXXFLAGS:-O2=-O1)
 $(BUILD)/obj/folder/client/cli.o: $(BUILD)/obj/fence.sql.inc
 $(BUILD)/obj/fence.sql.inc: $(BUILD)/fence.sql
 	@mkdir -p $(@D)

@@ -46,7 +46,7 @@ $(CORE_OBJ) $(EXT_OBJ): private LIBRARY += -include-pch $(STANDARD_HEADERS)
 $(CORE_OBJ) $(EXT_OBJ): | $(STANDARD_HEADERS)
 $(STANDARD_HEADERS): Makefile
 	@mkdir -p $(@D)
-	printf '#include <%s>\n' algorithm cstdint cstring new string_view > $(@:.pch=.h)
+	printf '#include <%s>\n' $(COMMON_HEADERS) > $(@:.pch=.h)
 	$(CXX) $(LIBRARY) -fpch-instantiate-templates -x c++-header $(@:.pch=.h) -o $@
 endif
 

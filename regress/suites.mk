@@ -71,8 +71,8 @@ pytest = mkdir -p $(BUILD)/pytest && $(PYTHON) -m pytest -c regress/pytest.ini -
 # not have to wait for the script that it embeds.
 built:
 	@scripts/deps check
-	@$(QUIETLY) $(BUILD)/obj/fence.sql.inc
-	@$(QUIETLY) client-built sqlite pg sql-edition clients $(addprefix $(BUILD)/regress/,sqlite core scene_actor) node-pg
+	@$(QUIETLY) $(BUILD)/obj/fence.sql.inc node-pg
+	@$(QUIETLY) client-built sqlite pg sql-edition clients $(addprefix $(BUILD)/regress/,sqlite core scene_actor)
 
 all-built: built
 	@$(QUIETLY) node-modules $(addprefix $(BUILD)/,regress/client regress/actor bench/load) examples
@@ -85,7 +85,7 @@ node-modules node-pg:
 SUITES := support conformance stress client matrix drivers pg portable docs sqlite core
 EVERY_SUITE := $(SUITES:%=regress/%)
 
-check: built  ## while you work: every feature, each client, lint; 5 min
+check: built  ## while you work: every feature, each client; 5 min
 	@$(call pytest,quick) -m quick $(EVERY_SUITE)
 
 ## .ci/run: for a pull request: adds slow tests and sanitizers; 75 min

@@ -109,6 +109,7 @@ def test_released_files_are_unchanged():
     assert {path for path in found if any(map(path.match, patterns))} == frozen
 
 
+@pytest.mark.slow
 def test_format():
     succeed("clang-format", "--dry-run", "-Werror", *sources.files(".cc", ".h"))
 
@@ -128,11 +129,12 @@ def test_every_exempt_file_exists():
     assert sources.released() - set(sources.files(".py", ".cc", ".h")) == set()
 
 
+@pytest.mark.slow
 def test_new_python_passes_flake8():
     succeed(*FLAKE8, *sources.new(".py"))
 
 
-@pytest.mark.slow  # it takes as long as all other lint
+@pytest.mark.slow
 def test_new_python_source_passes_mypy():
     def is_source(path):
         shared = path.startswith("regress/support/") and not Path(path).name.startswith("test_")

@@ -45,7 +45,7 @@ def make(place, *arguments):
     folder = place.relative_to(TOP)
     subprocess.run(["make", "--no-print-directory", "-s", f"-j{os.cpu_count()}", f"BUILD={folder}",
                     "CXXFLAGS=-O0", "EXTRA_CXXFLAGS=-U_FORTIFY_SOURCE", "PRECOMPILED_PG=",
-                    "EXTRA_LDFLAGS=-Wl,-S", *(one.format(folder) for one in arguments)],
+                    "PRECOMPILED_STANDARD=", "EXTRA_LDFLAGS=-Wl,-S", *(one.format(folder) for one in arguments)],
                    cwd=TOP, check=True, timeout=600)
 
 
