@@ -9,8 +9,10 @@ import fencedb.spring.FenceLockProvider;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.sql.Timestamp;
 import java.time.Duration;
 import java.time.Instant;
+import java.time.LocalDate;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
@@ -26,25 +28,24 @@ import org.yaml.snakeyaml.Yaml;
 /** The attributes of the annotation, and what a busy key does. */
 final class AnnotationCases extends Cases {
   @Case
-  void aKeyIsAStringANumberOrAUuid() throws Exception {
-    for (Object key : List.of("it's #{1} ${x}", 7, 8L, UUID.randomUUID())) {
+  void aKeyAndItsPartsHaveTheSameTextOnEveryReplica() throws Exception {
+    for (Object key :
+        List.of(
+            "it's #{1} ${x} null", 7, 8L, UUID.randomUUID(), LocalDate.EPOCH, Thread.State.NEW)) {
       assertThat(billing.call(key, Admin::held)).contains("app/" + key);
+      assertThat(billing.first(new Object[] {key})).contains("app/order-" + key + "-first");
     }
-    assertThatThrownBy(() -> billing.call(new Object(), Admin::held))
-        .hasMessageContaining("a UUID, not java.lang.Object");
+    for (Object key : List.of(new Object(), new Timestamp(0), List.of(new Object()))) {
+      String refusal = "not " + key.getClass().getName();
+      assertThatThrownBy(() -> billing.call(key, Admin::held)).hasMessageEndingWith(refusal);
+      assertThatThrownBy(() -> billing.first(new Object[] {key})).hasMessageEndingWith(refusal);
+    }
+    assertThatThrownBy(() -> billing.first(new Object[1])).hasMessageEndingWith("which is null");
   }
 
   @Case
   void aNullVariableIsAnError() {
     assertThatThrownBy(() -> billing.settle(null)).hasMessageContaining("#p0, which is null");
-  }
-
-  @Case
-  void eachPartOfAKeyHasTheSameTextOnEveryReplica() {
-    assertThat(billing.first(new Object[] {Duration.ZERO})).contains("app/order-PT0S-first");
-    assertThatThrownBy(() -> billing.first(new Object[1])).hasMessageContaining("which is null");
-    assertThatThrownBy(() -> billing.first(new Object[] {new Object()}))
-        .hasMessageContaining("which has no toString");
   }
 
   @Case

@@ -97,7 +97,7 @@ class Shop {
       return Admin.held();
     }
 
-    @Fenced(key = "'order-' + #ids[0] + '-first'")
+    @Fenced(key = "#ids.length > 0 ? 'order-' + #ids[0] + '-first' : 'none'")
     List<String> first(Object[] ids) {
       return Admin.held();
     }

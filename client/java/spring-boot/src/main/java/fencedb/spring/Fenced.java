@@ -33,8 +33,8 @@ public @interface Fenced {
   /**
    * The key. If it contains {@code #}, it is a SpEL expression over the method's parameters, such
    * as {@code #order.id} or {@code 'user-' + #p0}. The call throws {@link IllegalArgumentException}
-   * if a variable is null, if a part joined by {@code +} is null or has no {@code toString}, or if
-   * the result is not a string, a number or a UUID.
+   * if a variable is null, or if the result or a part joined by {@code +} is not a string, a
+   * number, a UUID, an enum or a date of {@code java.time}.
    *
    * @return a text or an expression
    */

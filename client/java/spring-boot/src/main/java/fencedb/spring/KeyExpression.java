@@ -1,11 +1,15 @@
 package fencedb.spring;
 
 import java.lang.reflect.Method;
+import java.time.temporal.Temporal;
 import java.util.Arrays;
+import java.util.List;
 import java.util.UUID;
+import org.jspecify.annotations.Nullable;
 import org.springframework.context.expression.MethodBasedEvaluationContext;
 import org.springframework.core.DefaultParameterNameDiscoverer;
 import org.springframework.core.ParameterNameDiscoverer;
+import org.springframework.core.convert.TypeDescriptor;
 import org.springframework.expression.EvaluationContext;
 import org.springframework.expression.spel.ExpressionState;
 import org.springframework.expression.spel.SpelNode;
@@ -14,9 +18,11 @@ import org.springframework.expression.spel.ast.InlineMap;
 import org.springframework.expression.spel.ast.MethodReference;
 import org.springframework.expression.spel.ast.OpPlus;
 import org.springframework.expression.spel.ast.PropertyOrFieldReference;
+import org.springframework.expression.spel.ast.Ternary;
 import org.springframework.expression.spel.ast.VariableReference;
 import org.springframework.expression.spel.standard.SpelExpression;
 import org.springframework.expression.spel.standard.SpelExpressionParser;
+import org.springframework.expression.spel.support.StandardTypeConverter;
 import org.springframework.util.Assert;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.ObjectUtils;
@@ -24,6 +30,8 @@ import org.springframework.util.ObjectUtils;
 /** A key in SpEL. */
 final class KeyExpression {
   private static final ParameterNameDiscoverer NAMES = new DefaultParameterNameDiscoverer();
+  private static final List<Class<?>> TYPES =
+      List.of(String.class, Number.class, UUID.class, Temporal.class);
 
   private final Method method;
   private final SpelExpression expression;
@@ -74,28 +82,52 @@ final class KeyExpression {
             return value;
           }
         };
-    checkJoined(expression.getAST(), new ExpressionState(parameters));
-    Object key = expression.getValue(parameters);
-    // The text of any other object may differ between replicas.
-    if (key instanceof String || key instanceof Number || key instanceof UUID) {
-      return key.toString();
+    parameters.setTypeConverter(new CheckedConverter());
+    String key = text(expression.getValue(parameters));
+    if (key.contains("null")) {
+      checkNoPartIsNull(expression.getAST(), new ExpressionState(parameters));
     }
-    throw invalid(
-        "must be a string, a number or a UUID, not " + ObjectUtils.nullSafeClassName(key));
+    return key;
   }
 
-  /** SpEL's + accepts any object, and Object.toString would give each replica a key of its own. */
-  private void checkJoined(SpelNode node, ExpressionState state) {
-    for (int i = 0; node instanceof OpPlus && i < node.getChildCount(); i++) {
-      SpelNode part = node.getChild(i);
-      checkJoined(part, state);
-      Object value = part.getValue(state);
-      if (value == null) {
-        throw invalid("uses " + part.toStringAST() + ", which is null");
+  /** SpEL's + writes "null" without asking the converter. */
+  private void checkNoPartIsNull(SpelNode node, ExpressionState state) {
+    if (node instanceof OpPlus) {
+      for (int i = 0; i < node.getChildCount(); i++) {
+        checkNoPartIsNull(node.getChild(i), state);
       }
-      if (value.toString().equals(ObjectUtils.identityToString(value))) {
-        throw invalid("uses " + part.toStringAST() + ", which has no toString; use its ID");
-      }
+    } else if (node instanceof Ternary) {
+      boolean first = Boolean.TRUE.equals(node.getChild(0).getValue(state));
+      checkNoPartIsNull(node.getChild(first ? 1 : 2), state);
+    } else if (node.getValue(state) == null) {
+      throw invalid("uses " + node.toStringAST() + ", which is null");
+    }
+  }
+
+  /** The text of other objects may differ between replicas, by an address or the time zone. */
+  private String text(@Nullable Object value) {
+    if (value instanceof Enum<?> constant) {
+      return constant.name();
+    }
+    if (value != null && TYPES.stream().anyMatch(type -> type.isInstance(value))) {
+      return value.toString();
+    }
+    throw invalid(
+        "must consist of strings, numbers, UUIDs, enums or dates of java.time, not "
+            + ObjectUtils.nullSafeClassName(value));
+  }
+
+  /** SpEL's + accepts any object, and asks the converter for its text. */
+  private final class CheckedConverter extends StandardTypeConverter {
+    @Override
+    public boolean canConvert(@Nullable TypeDescriptor from, TypeDescriptor to) {
+      return to.getType() == String.class || super.canConvert(from, to);
+    }
+
+    @Override
+    public @Nullable Object convertValue(
+        @Nullable Object value, @Nullable TypeDescriptor from, TypeDescriptor to) {
+      return to.getType() == String.class ? text(value) : super.convertValue(value, from, to);
     }
   }
 
