@@ -24,6 +24,9 @@ AFTER_A_CRASH = ("archive command was", 'could not open directory "base/',
 # A backend can always exit between a read of pg_stat_activity and the signal to it.
 ALREADY_GONE = r"PID \d+ is not a PostgreSQL (backend|server) process"
 
+# The launcher allows a worker one autovacuum_naptime, which a test may have set to a second.
+BUSY_MACHINE = "worker took too long to start"
+
 
 class Logs:
     """The logs of all servers that this process and its children start."""
@@ -58,7 +61,8 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     report = (yield).get_result()
     marks = item.iter_markers("expects_in_log")
-    expected = [*AFTER_A_CRASH, ALREADY_GONE, *(pattern for mark in marks for pattern in mark.args)]
+    expected = [*AFTER_A_CRASH, ALREADY_GONE, BUSY_MACHINE,
+                *(pattern for mark in marks for pattern in mark.args)]
     found = [line[:300] for line in item.config.stash[LOGS].new_lines()
              if ALARMING.search(line) and not any(re.search(one, line) for one in expected)]
     if not found:
