@@ -142,7 +142,9 @@ def test_a_late_release_is_an_expiry(connect, engine):
 
 
 @AND_SQL_EDITION
-@pytest.mark.parametrize("count", [300, pytest.param(100_000, marks=pytest.mark.long)])
+@pytest.mark.parametrize("count", [
+    # On SQLite, these are 400,000 commits that wait for the disk.
+    300, pytest.param(100_000, marks=[pytest.mark.long, pytest.mark.timeout(3600)])])
 def test_one_shot_keys_and_short_locks_leave_no_row(connect, count):
     keys, stalled = connect(), 0
     for number in range(count):
