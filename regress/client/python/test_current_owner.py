@@ -32,7 +32,7 @@ def words_for(error, with_causes):
 class Player:
     def __init__(self, application, stage, open_session, proxy):
         self.application, self.stage, self.proxy = application, stage, proxy
-        self.open_session, self.owners = open_session, {}
+        self.open_session, self.owners, self.words = open_session, {}, set()
 
     async def play(self, steps):
         for step in steps:
@@ -41,7 +41,11 @@ class Player:
             except Exception as error:
                 if isinstance(error, AssertionError):  # a block could replace it by its refusal
                     pytest.fail(f"{step[:2]}: {error}")
-                if step.error not in words_for(error, step.verb not in ("own", "job", "use")):
+                # SQLAlchemy does not call the hook for the COMMIT of an evicted connection whose
+                # error the work has swallowed.
+                if type(error).__name__ != "PendingRollbackError":
+                    self.words = words_for(error, step.verb not in ("own", "job", "use"))
+                if step.error not in self.words:
                     if step.error:
                         pytest.fail(f"{step[:3]} raised {error!r}")
                     raise
