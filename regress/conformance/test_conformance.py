@@ -1,5 +1,6 @@
 """Every conformance file, on each kind of database that must print the same."""
 import pytest
+import release
 from conformance import run
 from conformance.engines import Postgresql, SqlEdition, Sqlite
 from conformance.pglite import Pglite
@@ -15,7 +16,7 @@ DATABASES = {
     # A package upgrade replaces the library before anyone runs ALTER EXTENSION.
     **{f"not_upgraded_{version.replace('.', '_')}":
        (Postgresql(f"CREATE EXTENSION fence VERSION '{version}'"), [pytest.mark.slow])
-       for version in ("0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0")},
+       for version in release.VERSIONS},
     "sql": (SqlEdition(), [pytest.mark.every_major]),
     "sql_pinned": (SqlEdition("SELECT fence.fence_pin_search_path()"), [pytest.mark.slow]),
 }

@@ -60,9 +60,10 @@ def test_a_second_run_changes_nothing(empty):
 
 @each_release
 @pytest.mark.parametrize("upgraded", [False, True], ids=["as_released", "upgraded"])
-def test_the_dump_of_a_release_restores_whole_and_is_fenced(empty, version, upgraded):
+def test_the_dump_of_a_release_restores_whole_and_is_fenced(empty, version, upgraded, tmp_path):
     empty.execute(SUPERUSER, AUDITOR)
-    assert empty.psql(INSTALLER, release.PORTABLE / f"{version}.dump", "-o", "/dev/null") == ""
+    dump = release.unpack_dump(release.PORTABLE, version, tmp_path)
+    assert empty.psql(INSTALLER, dump, "-o", "/dev/null") == ""
     if upgraded:
         assert install(empty) == ""
     assert empty.ask(APP, claim("o-1", 8, B)) == "ZF007"
@@ -98,7 +99,7 @@ def test_an_upgraded_database_equals_a_new_one_and_its_owners_go_on(old, user):
 
 
 @pytest.mark.parametrize("version, replaced", [("0.4.0", ["fence_candidates", "fence_history"]),
-                                               ("0.5.0", ["fence_candidates"])])
+                                               ("0.5.0", ["fence_candidates"]), ("0.6.0", [])])
 def test_an_upgrade_waits_only_for_readers_of_a_view_that_changes(sql_server, version, replaced):
     with new_database(sql_server, version=version) as old, old.connect(INSTALLER) as reader:
         views = old.rows(INSTALLER, "SELECT viewname FROM pg_views WHERE schemaname = 'fence'")

@@ -130,7 +130,8 @@ def test_an_index_on_fence_key_is_analyzed_and_restored_for_an_owner_without_a_g
 
 def test_the_fixtures_of_a_release_restore_whole(source, target, tmp_path):
     release.write_portable("next", source.server.build, tmp_path)
-    assert target.psql(INSTALLER, tmp_path / "next.dump", "-o", "/dev/null") == ""
+    dump = release.unpack_dump(tmp_path, "next", tmp_path)
+    assert target.psql(INSTALLER, dump, "-o", "/dev/null") == ""
     target.assert_as_recorded("next", tmp_path)
     assert all(target.views().values())
 

@@ -6,6 +6,7 @@ BUILD is a build of that release, made by `make all sql-edition`. See migrations
 """
 import contextlib
 import json
+import lzma
 import re
 import sqlite3
 import subprocess
@@ -21,7 +22,9 @@ from sql_edition import INSTALLER, SqlServer
 
 PG, SQLITE, CLIENT, PORTABLE = (TOP / f"regress/{suite}/fixtures"
                                 for suite in ("pg", "sqlite", "client", "portable"))
-VERSIONS = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"]
+VERSIONS = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"]
+# A cluster's archive takes 3 MB, so a release gets one only if its format differs from this one.
+ARCHIVED_FORMAT = "4"
 A, B = "aaaaaaaa-0000-4000-8000-000000000001", "bbbbbbbb-0000-4000-8000-000000000002"
 ROLES = "CREATE ROLE app; CREATE ROLE auditor"
 
@@ -64,6 +67,23 @@ def record(folder: Path, version: str, facts: Any) -> None:
     (folder / f"{version}.json").write_text(text + "\n", encoding="utf-8")
 
 
+def unpack_dump(folder: Path, version: str, into: Path) -> Path:
+    """Writes the release's dump as plain SQL into that folder, and returns its path."""
+    path = into / f"{version}.sql"
+    path.write_bytes(lzma.decompress((folder / f"{version}.dump.xz").read_bytes()))
+    return path
+
+
+def store_dump(folder: Path, version: str, dump: bytes) -> None:
+    (folder / f"{version}.dump.xz").write_bytes(lzma.compress(dump))
+
+
+def archived(version: str) -> str:
+    """The release whose cluster stands for this one's: the latest up to it that has an archive."""
+    return [one for one in VERSIONS[:VERSIONS.index(version) + 1]
+            if (PG / f"{one}-pg15.tar.xz").exists()][-1]
+
+
 def sqlite_interface(connection: sqlite3.Connection) -> set[str]:
     """Each function with its number of arguments, and each column of a view or virtual table."""
     return {name for name, in connection.execute(
@@ -97,7 +117,7 @@ def store_pg_state(server: Server, database: str, version: str | None) -> None:
 def write_dump(server: Server, folder: Path, version: str) -> None:
     # Only recent minor versions of psql know \restrict.
     dump = re.sub(r"^\\(un)?restrict .*\n", "", server.run("pg_dump"), flags=re.M)
-    (folder / f"{version}.dump").write_text(dump, encoding="utf-8")
+    store_dump(folder, version, dump.encode())
 
 
 def write_portable(version: str, build: Path, folder: Path = PORTABLE) -> None:
@@ -117,6 +137,8 @@ def write_pg(version: str, build: Path) -> None:
         with psycopg.connect(server.dsn(), options="-c search_path=public,fence") as connection:
             record(PG, version, answers(connection, PG_QUERIES + LATER_QUERIES))
         write_dump(server, PG, version)
+        if server.sql("SELECT fence.fence_capabilities()->>'format'") == ARCHIVED_FORMAT:
+            return
         server.stop()
         with tarfile.open(PG / f"{version}-pg15.tar.xz", "w:xz") as archive:
             for path in sorted(server.data.iterdir()):
@@ -144,7 +166,7 @@ def write_sqlite(version: str, build: Path) -> None:
                      if not name.startswith("account_total.")}
         record(SQLITE, version, {"answers": answers(connection, QUERIES + LATER_QUERIES),
                                  "interface": sorted(interface)})
-    (SQLITE / f"{version}.dump").write_bytes(subprocess.check_output([*shell, ".dump"]))
+    store_dump(SQLITE, version, subprocess.check_output([*shell, ".dump"]))
 
 
 def main(version: str, build: Path) -> None:

@@ -32,7 +32,7 @@ class Released(Server):
         for path in self.data.iterdir():
             if path.is_dir():
                 shutil.rmtree(path)
-        with tarfile.open(release.PG / f"{self.release}-pg15.tar.xz") as archive:
+        with tarfile.open(release.PG / f"{release.archived(self.release)}-pg15.tar.xz") as archive:
             archive.extractall(self.data)
         if self.identity:
             subprocess.run(["chown", "-R", str(self.identity["user"]), self.data], check=True)
@@ -43,6 +43,8 @@ class Released(Server):
             self.sql("ALTER TABLE fence_internal.term DISABLE TRIGGER guard_rows;"
                      " UPDATE fence_internal.term SET server = 0;"
                      " ALTER TABLE fence_internal.term ENABLE ALWAYS TRIGGER guard_rows")
+        if self.release != release.archived(self.release):
+            self.sql(f"{UPDATE} TO '{self.release}'")
 
 
 @pytest.fixture(scope="module", params=release.VERSIONS)
@@ -98,7 +100,7 @@ def assert_same_answers(db, version):
 
 
 def assert_whole(db, version):
-    assert_same_answers(db, version)
+    assert_same_answers(db, release.archived(version))
     assert db.execute("SELECT * FROM fence_verify() WHERE severity = 'error'").fetchall() == []
 
 
@@ -251,7 +253,7 @@ def test_pg_upgrade_to_another_major_keeps_all_and_needs_adoption(version, updat
             findings = db.execute(SERIOUS).fetchall()
         by_pg_upgrade(old, new)
         with connect(new) as db:
-            assert_same_answers(db, version)
+            assert_same_answers(db, release.archived(version))
             claim = f"SELECT oplog_metadata_upsert('orders', 'o-1', 8, '{B}')"
             append = f"SELECT fenced_append('orders', 'o-1', 7, '{A}', 13, 'late')"
             assert (outcome(db, claim), outcome(db, append)) == ("ZF007", "ZF007")
@@ -268,7 +270,7 @@ def test_the_dump_restores_whole_and_is_fenced(version):
     with Server() as server:
         server.sql(release.ROLES)
         server.sql("CREATE DATABASE restored")
-        load(server, release.PG / f"{version}.dump", "restored")
+        load(server, release.unpack_dump(release.PG, version, server.folder), "restored")
         with connect(server, "restored") as db:
             assert_same_answers(db, version)
             claim = f"SELECT oplog_metadata_upsert('orders', 'o-1', 8, '{B}')"

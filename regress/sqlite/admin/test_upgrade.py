@@ -47,7 +47,7 @@ def test_it_opens_whole_and_its_owners_go_on(tmp_path, version, source, installe
         shutil.copy(release.SQLITE / f"{version}.db", path)
     else:
         with plain(path) as db:
-            db.executescript((release.SQLITE / f"{version}.dump").read_text(encoding="utf-8"))
+            db.executescript(release.unpack_dump(release.SQLITE, version, tmp_path).read_text())
     with loaded(path) as db:
         if installed:
             db.execute("SELECT fence_install()")
