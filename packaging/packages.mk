@@ -72,9 +72,9 @@ package-pgxn:
 	rm -f $(PACKAGES)/fence-$(VERSION).zip
 	cd $(STAGE) && zip -qrX $(PACKAGES)/fence-$(VERSION).zip fence-$(VERSION)
 
-check-packages:
+part-packages:
 	@scripts/deps check-packages
 	@$(QUIETLY) node-modules sql-edition
-	@$(call pytest,packages) -n 0 --timeout=3600 regress/packages
+	@$(RUN_PART) -n 0 --timeout=3600 regress/packages
 
-.PHONY: packages package-debs package-clients package-jars package-pgxn check-packages
+.PHONY: packages package-debs package-clients package-jars package-pgxn

@@ -1,8 +1,8 @@
-# The tests, included by the Makefile. regress/README.md describes suites, groups and variants.
+# The tests, included by the Makefile. regress/README.md describes the suites, marks and parts.
 
 # ---- test programs ---------------------------------------------------------
 
-# A variant may link the objects of the ordinary build: see check-sanitize.
+# A variant may link the objects of the ordinary build: see part-asan.
 TEST_OBJ := $(BUILD)/obj/test
 objects_in = $(patsubst %.cc,$(1)/%.o,$(shell find regress/$(2) -name '*.cc' -not -path '*/programs/*' | sort))
 
@@ -18,7 +18,7 @@ $(BUILD)/regress/core $(BUILD)/regress/sqlite:
 # Clocks (shard_calls.cc) and a file system (doctor_case.cc) that a test can set.
 $(BUILD)/regress/sqlite: LDFLAGS += $(patsubst %,-Wl$(comma)--export-dynamic-symbol=%,timespec_get clock_gettime statfs)
 
-# A program of its own, with the extension in it, which also loads it (check-threads).
+# A program of its own, with the extension in it, which also loads it (part-threads).
 threads: $(BUILD)/regress/threads
 $(BUILD)/regress/threads: $(call objects_in,$(BUILD)/obj/test,stress/threads) $(BUILD)/sqlite/libfence.a
 	@mkdir -p $(@D)
@@ -40,7 +40,7 @@ $(BUILD)/regress/actor: $(BUILD)/obj/test/regress/stress/actor.o $(CLIENT)/libfe
 $(BUILD)/regress/scene_actor: $(BUILD)/obj/test/regress/client/programs/scene_actor.o $(CLIENT)/libfence_client.a
 	$(LINK_CLIENT)
 
-# Only in the variant that check-fuzz builds.
+# Only in the variant that part-fuzz builds.
 FUZZERS := $(patsubst %.cc,$(BUILD)/%,$(call under,regress/stress/fuzz,*.cc))
 fuzzers: $(FUZZERS)
 $(FUZZERS): $(BUILD)/%: $(BUILD)/obj/test/%.o $(BUILD)/sqlite/libfence.a
@@ -51,7 +51,6 @@ $(BUILD)/regress/stress/fuzz/error_fuzz: $(patsubst %,$(BUILD)/obj/client/client
 # ---- running them ----------------------------------------------------------
 
 export FENCE_EXTENSION = $(abspath $(BUILD))/sqlite/fence.so
-export FENCE_FUZZ_STEPS ?= $(or $(call with_cuts,4000),8000)
 # Tests start Python thousands of times, so it keeps what it compiles, outside the sources.
 export PYTHONPYCACHEPREFIX ?= $(CURDIR)/build/pycache
 unexport PYTHONDONTWRITEBYTECODE
@@ -61,11 +60,12 @@ QUIETLY = $(MAKE) --no-print-directory -s -j$(JOBS)
 # file stay with one worker (support/schedule.py), and each worker has one server that they share.
 WORKERS := $(if $(filter 1,$(JOBS)),2,3)
 WAITING_WORKERS := $(if $(filter 1,$(JOBS)),3,6)
-# .ci/run sets CUTS=yes, to leave out what support/cuts.py names and what another target repeats.
-with_cuts = $(if $(filter yes,$(CUTS)),$(1))
-# $(call pytest,NAME): its results count as NAME of the target that runs it.
+# $(call pytest,NAME): its results count as NAME of the part that runs it.
 pytest = mkdir -p $(BUILD)/pytest && $(PYTHON) -m pytest -c regress/pytest.ini -n $(WORKERS) --dist loadfile \
-  --basetemp=$(BUILD)/pytest/$@ --junitxml=$(BUILD)/results/$@/$(1).xml $(call with_cuts,--cuts) $(PYTEST_FLAGS)
+  --basetemp=$(BUILD)/pytest/$(THIS_PART) --junitxml=$(BUILD)/results/$(THIS_PART)/$(1).xml $(PYTEST_FLAGS)
+THIS_PART = $(@:part-%=%)
+# Runs the tests that support/parts.py gives to the part.
+RUN_PART = $(call pytest,tests) --part $(THIS_PART)
 
 # The longest compilations first, so that no core ends with one of them alone. The command's must
 # not have to wait for the script that it embeds.
@@ -81,122 +81,126 @@ all-built: built
 node-modules node-pg:
 	@regress/sqlite/node/build $(@:node-%=%) || [ $$? = 77 ]
 
-# The longest files first, likewise.
-SUITES := support conformance stress client matrix drivers pg portable docs sqlite core
-EVERY_SUITE := $(SUITES:%=regress/%)
+# The longest files first, likewise. The matrix is last, because the workers share its cases and so
+# end together.
+FIRST_SUITES := $(addprefix regress/,support conformance stress client drivers pg portable docs)
+ALL_SUITES := $(filter-out %/__pycache__,$(patsubst %/,%,$(filter %/,$(wildcard regress/*/))))
+EVERY_SUITE := $(FIRST_SUITES) $(filter-out $(FIRST_SUITES) %/matrix,$(ALL_SUITES)) regress/matrix
+# $(call suites,FOLDERS): where a part looks for its tests, unless check-FOLDER has named a folder.
+suites = $(or $(FENCE_TEST_FOLDER),$(addprefix regress/,$(1)),$(EVERY_SUITE))
 
-check: built  ## while you work: every feature, each client; 5 min
-	@$(call pytest,quick) -m quick $(EVERY_SUITE)
+# ---- the commands ----------------------------------------------------------
 
-## .ci/run: for a pull request: adds slow tests and sanitizers; 75 min
-CI_TARGETS := check check-tidy check-slow check-sanitize check-asserts check-newest-major check-newest-libraries \
-  check-oldest-frameworks check-java
+# Each part can run alone, in a fresh clone. The hosted workflow runs them side by side.
+GATE := quick tidy main newest asan asserts pg18
+COMBINATIONS := long-main long-scenes long-newest long-oldest long-asserts long-pg18
+BEYOND_THE_GATE := long-tidy $(COMBINATIONS) long-asan majors mutants ha platforms threads model fuzz packages
+PARTS := $(GATE) $(BEYOND_THE_GATE) valgrind
+PART :=
+# $(call chosen,DEFAULT): the parts that PART names.
+chosen = $(patsubst combinations,$(COMBINATIONS),$(or $(PART),$(1)))
 
-## check-SUITE: the quick and slow tests in regress/SUITE, or GROUP=long
-GROUP := quick or slow
-$(SUITES:%=check-%): check-%: all-built
-	@$(call pytest,$*) -m '$(GROUP)' regress/$*
+check: part-quick  ## while you work: the tests marked quick; 5 min
 
-lint: built
-	@$(call pytest,lint) --dist load regress/support/test_lint.py
+## .ci/run: the gate: every test that is not marked long; 50 min
 
-# The slow GoogleTest cases run in check-sanitize.
-UNDER_ASSERTS := with_asserts and not sql_edition
-ON_ANOTHER_BUILD := with_asan or every_major or $(UNDER_ASSERTS)
-SLOW = slow and (plain_build or not gtest) $(call with_cuts,and not ($(ON_ANOTHER_BUILD)))
-STRESS_SECONDS ?= $(or $(call with_cuts,5),8)
-check-slow: export STRESS_SECONDS := $(STRESS_SECONDS)
-check-slow: all-built
-	@$(call pytest,slow) -n $(WAITING_WORKERS) -m '$(SLOW) or examples' $(EVERY_SUITE)
+check-all:  ## for a release: all tests, or those of PART=...; hours
+	@.ci/run $(call chosen,$(GATE) $(BEYOND_THE_GATE))
 
-check-examples: all-built
-	@$(call pytest,examples) -m examples regress/docs
+## check-FOLDER: the share of regress/FOLDER in the gate, or in PART=...
+# It asks which parts have tests there, so that it prepares no other builds.
+FOLDERS := $(patsubst regress/%/,%,$(filter %/,$(wildcard regress/*/ regress/*/*/)))
+$(FOLDERS:%=check-%): check-%: all-built
+	@$(PYTHON) -m pytest -c regress/pytest.ini --collect-only --write-parts=$(BUILD)/parts.tsv $(PYTEST_FLAGS) \
+	  regress/$* >$(BUILD)/parts.log || { cat $(BUILD)/parts.log; exit 1; }
+	@found=$$(cut -f1 $(BUILD)/parts.tsv | sort -u); \
+	parts=$$(printf '%s\n' $(call chosen,$(GATE)) | grep -xF "$$found") || \
+	  { echo 'regress/$* has no test in $(or $(PART),the gate); set PART to one of:' $$found >&2; exit 1; }; \
+	FENCE_TEST_FOLDER=regress/$* regress/support/run-checks $$parts
 
-check-citus: all-built
-	@$(call pytest,citus) regress/pg/citus
+lint: all-built  ## run the linters and type checkers
+	@$(call pytest,lint) --dist load -m 'lint and not long' regress/support regress/client
 
-# Where the packages cannot be installed, the tests are skipped.
-check-ha: export FAILOVERS := $(or $(FAILOVERS),12)
-check-ha: built
-	@scripts/deps ha || :
-	@$(QUIETLY) $(BUILD)/regress/actor
-	@$(call pytest,ha) -n 0 -s --timeout=0 regress/stress/ha
+# ---- the parts -------------------------------------------------------------
+
+part-quick: built
+	@$(RUN_PART) $(call suites)
+
+part-main: export STRESS_SECONDS ?= 8
+part-main: all-built
+	@$(RUN_PART) -n $(WAITING_WORKERS) $(call suites)
+
+part-long-main: all-built
+	@$(RUN_PART) $(call suites)
+
+# Scenes mostly wait, some for five minutes, so more of them run side by side.
+part-long-scenes: all-built
+	@$(RUN_PART) -n 8 --dist load $(call suites,client/scenes)
+
+# The libraries of regress/newest, instead of Debian's.
+part-newest part-long-newest: private PYTHON := $(BUILD)/python/bin/python3
+newest-libraries:
+	@scripts/deps newest-python && scripts/deps newest-java && scripts/deps newest-node
+part-newest: built newest-libraries
+	@$(RUN_PART) -n 4 $(call suites)
+
+part-long-newest: all-built newest-libraries
+	@$(RUN_PART) $(call suites)
+ifndef FENCE_TEST_FOLDER
+	@$(call pytest,others) --part quick --part main --part long-main -m 'not newest' regress/client/python \
+	  $(patsubst %,regress/docs/test_%.py,readme guides tutorial sqlite_documents examples_actors examples_outside_store)
+	@$(call pytest,scenes) -n $(WAITING_WORKERS) -m 'not long' -k python regress/client/scenes
+endif
+
+part-long-oldest: private PYTHON := $(BUILD)/oldest-frameworks/bin/python3
+part-long-oldest: built
+	@scripts/deps oldest-frameworks
+	@$(RUN_PART) $(call suites)
 
 # Each major has a build folder of its own, and links the core objects of the ordinary build.
 # FENCE_OLD_*: the build and the server from which pg_upgrade starts.
 MAJORS ?= 16 17
-check-newest-major: MAJORS := 18
-check-majors check-newest-major: built
+part-pg18 part-long-pg18: override MAJORS := 18
+part-pg18 part-long-pg18 part-majors: built
 	@scripts/deps majors $(MAJORS)
 	@export FENCE_OLD_BUILD=$(BUILD) FENCE_OLD_PG_CONFIG='$(PG_CONFIG)'; status=0; \
 	for major in $(MAJORS); do \
 	  export BUILD=$(BUILD)/pg$$major PG_CONFIG=$(abspath $(BUILD))/pg$$major/postgresql/bin/pg_config; \
 	  $(QUIETLY) BUILD=$$BUILD PG_CONFIG=$$PG_CONFIG CORE_OBJ='$(CORE_OBJ)' CXXFLAGS='-O1 -g0' pg sql-edition && \
-	  $(call pytest,pg$$major) -n $(WAITING_WORKERS) -m 'majors or every_major and ($(GROUP))' \
-	    $(EVERY_SUITE) || status=1; \
+	  $(call pytest,pg$$major) -n 4 $(addprefix --part=,$(THIS_PART:majors=pg18 long-pg18)) \
+	    $(call suites) || status=1; \
 	done; exit $$status
 
-# The Python and JDBC libraries of regress/newest, instead of Debian's.
-check-newest-libraries check-long-libraries: private PYTHON := $(BUILD)/python/bin/python3
-check-newest-libraries: built
-	@scripts/deps newest-python && scripts/deps newest-java && scripts/deps newest-node
-	@$(call pytest,libraries) -m 'newest or with_newest and ($(GROUP) or examples)' $(EVERY_SUITE)
-
-check-oldest-frameworks: private PYTHON := $(BUILD)/oldest-frameworks/bin/python3
-check-oldest-frameworks: built
-	@scripts/deps oldest-frameworks
-	@$(call pytest,frameworks) -m with_oldest $(EVERY_SUITE)
-
-check-java: built
-	@scripts/deps java
-	@$(call pytest,java) -m java --ignore-glob='*.cc' $(addprefix regress/,support docs client)
-
-check-long-libraries: all-built
-	@scripts/deps newest-python && scripts/deps newest-java
-	@$(call pytest,libraries) -m '$(GROUP) or examples' regress/client/python $(patsubst %,regress/docs/test_%.py, \
-	  readme guides tutorial sqlite_documents examples_actors examples_outside_store)
-	@$(call pytest,scenes) -m '$(GROUP)' -k python regress/client/scenes
-
 # The extension has UBSan here. A server that was not built for AddressSanitizer does not start under it.
-# The matrix comes last, because the workers share its cases and so end together.
-check-asserts: built
+part-asserts part-long-asserts: built
 	@scripts/deps asserts
 	@export PG_CONFIG=$$(scripts/pg-asserts); \
 	  $(call clang_variant,asserts,$(UBSAN),$(SANITIZER_RUNTIME)) PG_CONFIG=$$PG_CONFIG pg sql-edition
-	@export BUILD=$(BUILD)/asserts PG_CONFIG=$$(scripts/pg-asserts); \
-	  $(call pytest,asserts) -m 'asserts or $(UNDER_ASSERTS) and ($(GROUP))' \
-	    $(filter-out %/matrix,$(EVERY_SUITE)) regress/matrix
+	@export BUILD=$(BUILD)/asserts PG_CONFIG=$$(scripts/pg-asserts); $(RUN_PART) $(call suites)
 
-# Without spin, the searches are skipped and the other tests still run.
-check-model:
+part-mutants: all-built newest-libraries
+	@scripts/deps java
+	@$(RUN_PART) --dist load $(call suites)
+
+# Where the packages cannot be installed, the tests are skipped.
+part-ha: export FAILOVERS := $(or $(FAILOVERS),12)
+part-ha: built
+	@scripts/deps ha || :
+	@$(QUIETLY) $(BUILD)/regress/actor
+	@$(RUN_PART) -n 0 -s --timeout=0 regress/stress/ha
+
+# Without spin, the searches are skipped.
+part-model:
 	@scripts/deps model || :
-	@$(call pytest,model) --timeout=0 --dist load regress/model
-
-check-long: all-built
-	@scripts/deps java
-	@$(call pytest,long) -m 'long and not gtest' --ignore regress/client/scenes \
-	  $(filter-out %/support,$(EVERY_SUITE))
-
-# Scenes mostly wait, some for five minutes, so more of them run side by side.
-check-long-scenes: SCENES := long
-check-all-scenes: SCENES := slow or java or long or release
-check-long-scenes check-all-scenes: all-built
-	@scripts/deps java
-	@$(call pytest,scenes) -m '$(SCENES)' -n 8 --dist load regress/client/scenes
-
-check-mutations: all-built
-	@scripts/deps newest-python && scripts/deps newest-node && scripts/deps java
-	@$(call pytest,mutations) -m mutations --dist load $(EVERY_SUITE)
+	@$(RUN_PART) --timeout=0 --dist load regress/model
 
 TIDY_FLAGS = -std=c++17 $(DEFINES) -I. -I$(BUILD)/obj $(CLIENT_INCLUDES)
 TIDY_FLAGS_PG = -std=c++17 -fno-exceptions -fno-rtti $(WARNINGS) $(DEFINES) -I. \
   -isystem $(shell $(PG_CONFIG) --includedir-server)
-check-tidy: GROUP := tidy
-check-long-tidy: GROUP := long
-check-tidy check-long-tidy:
+part-tidy part-long-tidy:
 	@scripts/deps check
 	@$(QUIETLY) $(SQL) $(BUILD)/obj/fence.sql.inc
-	@$(call pytest,tidy) -n 0 --timeout=0 -m $(GROUP) regress/support/test_tidy.py
+	@$(RUN_PART) -n 0 --timeout=0 regress/support/test_tidy.py
 
 # Tests ask for flags this way, so that each is written once.
 print-%:
@@ -218,37 +222,35 @@ SANITIZE := $(UBSAN) -fsanitize=address -O0
 ASAN := $(abspath $(BUILD))/asan
 # The product is instrumented, and so are the tests of core/, whose buffers it writes to. The other
 # tests are linked from their ordinary objects.
-check-long-sanitize: GROUP := long
-check-sanitize check-long-sanitize: all-built
+part-asan part-long-asan: all-built
 	@$(call clang_variant,asan,$(SANITIZE),$(SANITIZER_RUNTIME)) TEST_OBJ=$(TEST_OBJ) \
 	  $(addprefix $(BUILD)/asan/,client/fence regress/core regress/sqlite regress/client) sqlite
 	@export FENCE_COMMAND=$(ASAN)/client/fence; \
-	  $(call pytest,asan) -n $(WAITING_WORKERS) --programs=$(ASAN) \
-	    -m '(gtest and not plain_build or with_asan) and ($(GROUP))' regress/client regress/sqlite regress/core
+	  $(RUN_PART) -n $(WAITING_WORKERS) --programs=$(ASAN) $(call suites,client sqlite core)
 
 # Its run time is linked into the program and serves the library that this loads: clang 14's
 # does not start as a library.
 TSAN := -U_FORTIFY_SOURCE -fno-omit-frame-pointer -fsanitize=thread
 # The same numbers again in every thread; what comes in between them is another matter.
-check-threads: export FENCE_THREADS_SEED := $(or $(SEED),1)
-check-threads: all-built
+part-threads: export FENCE_THREADS_SEED := $(or $(SEED),1)
+part-threads: all-built
 	@$(QUIETLY) threads
 	@$(call clang_variant,tsan,$(TSAN),-Wl$(comma)-z$(comma)undefs) sqlite threads $(BUILD)/tsan/regress/client
-	@$(call pytest,threads) -n 0 regress/stress/threads
+	@$(RUN_PART) -n 0 regress/stress/threads
 	@$(call pytest,client) --programs=$(BUILD)/tsan -m gtest regress/client
 
 VALGRIND := valgrind --quiet --error-exitcode=1 --leak-check=full \
   --errors-for-leak-kinds=definite,indirect --show-leak-kinds=definite,indirect
-check-valgrind: export GTEST_UNDER := $(VALGRIND)
-check-valgrind: built
+part-valgrind: export GTEST_UNDER := $(VALGRIND)
+part-valgrind: built
 	@$(call pytest,valgrind) --timeout=0 -m 'gtest and not plain_build' regress/sqlite
 
 # The libraries come out of the packages. Only Windows and Linux can be run here.
 HOSTS := $(addprefix host-,$(LINUX_PLATFORMS) win32-x64)
-check-platforms:
+part-platforms:
 	@scripts/deps platforms
 	@$(QUIETLY) sqlite package-clients $(HOSTS)
-	@$(call pytest,platforms) -n 0 regress/conformance/test_platforms.py
+	@$(RUN_PART) -n 0 regress/conformance/test_platforms.py
 
 $(HOSTS): host-%: $(AMALGAMATION)/sqlite3.c library-%
 	+@$(call make_for,$*) conformance-host
@@ -266,17 +268,11 @@ $(BUILD)/obj/sqlite3.o: $(AMALGAMATION)/sqlite3.c
 	$(CC) -O0 -g0 -fPIC -fno-sanitize=undefined -c $< -o $@
 
 export FUZZ_SECONDS ?= 15
-check-fuzz:
+part-fuzz:
 	@scripts/deps check
 	@$(QUIETLY) BUILD=$(BUILD)/fuzz CC=clang CXX=clang++ fuzzers \
 	  EXTRA_CXXFLAGS='-fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all'
-	@$(call pytest,fuzz) --timeout=0 --dist load regress/stress/fuzz
-
-# Each part can run alone, in a fresh clone. The hosted workflow runs them side by side.
-PARTS_AFTER_CI := $(addprefix check-,mutations long-tidy long-scenes ha long long-sanitize long-libraries majors \
-  platforms threads model fuzz packages)
-check-all:  ## for a release: adds mutants, long tests, platforms, packages
-	@.ci/run $(CI_TARGETS) $(PARTS_AFTER_CI)
+	@$(RUN_PART) --timeout=0 --dist load regress/stress/fuzz
 
 # ---- by hand ---------------------------------------------------------------
 
@@ -286,8 +282,5 @@ soak: all-built
 	@PYTHONPATH=$(CURDIR)/regress:$(CURDIR)/regress/support:$(CURDIR)/scripts \
 	  $(PYTHON) regress/stress/soak.py --minutes $(MINUTES) $(SEED:%=--seed %) $(ENGINES)
 
-check-fresh:
-	@regress/support/check-fresh
-
-.PHONY: threads fuzzers conformance-host $(HOSTS) built all-built lint node-modules node-pg soak $(CI_TARGETS) \
-  $(filter-out check-packages,$(PARTS_AFTER_CI)) $(addprefix check-,$(SUITES) examples citus all-scenes valgrind all fresh)
+.PHONY: threads fuzzers conformance-host $(HOSTS) built all-built node-modules node-pg newest-libraries soak \
+  check check-all $(FOLDERS:%=check-%) lint $(PARTS:%=part-%)

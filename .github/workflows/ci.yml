@@ -24,14 +24,13 @@ jobs:
       matrix:
         # The first three make up .ci/run. Weekly and on a tag, all make up `make check-all`.
         part: >-
-          ${{ fromJSON(format('["check check-tidy check-sanitize check-java", "check-slow",
-          "check-asserts check-newest-major check-newest-libraries check-oldest-frameworks"{0}]',
+          ${{ fromJSON(format('["quick tidy asan", "main", "newest asserts pg18"{0}]',
           (github.event_name == 'schedule' || startsWith(github.ref, 'refs/tags/v')) &&
-          ', "check-mutations", "check-long-tidy", "check-long-scenes", "check-ha", "check-long",
-          "check-long-sanitize", "check-long-libraries", "check-majors", "check-platforms",
-          "check-threads", "check-model", "check-fuzz", "check-packages"' || '')) }}
+          ', "long-tidy", "long-main", "long-scenes", "long-newest long-oldest", "long-asserts",
+          "long-pg18", "long-asan", "majors", "mutants", "ha", "platforms", "threads", "model",
+          "fuzz", "packages"' || '')) }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 180
     container:
       image: debian:12
       # --init reaps the orphans of killed servers, which would otherwise seem to be running.
@@ -57,8 +56,6 @@ jobs:
         with:
           init-shell: none
       - run: .ci/run ${{ matrix.part }}
-        env:
-          CUTS: ${{ (github.event_name == 'schedule' || startsWith(github.ref, 'refs/tags/v')) && 'no' || 'yes' }}
 
   wheels:
     if: github.event_name == 'schedule' || startsWith(github.ref, 'refs/tags/v')

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- `mvn install` builds both jars. The tests and linters are in `make check-java`, at the top. -->
+<!-- `mvn install` builds both jars. At the top, `make check-client/java` tests them. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0" child.project.url.inherit.append.path="false">
   <modelVersion>4.0.0</modelVersion>
   <groupId>fencedb</groupId>

@@ -18,8 +18,6 @@ from places import AND_SQL_EDITION, NOT_ON_SQLITE, ON_POSTGRESQL, ON_SQLITE
 from pooler import Pooler
 from program import wait_until
 
-pytestmark = pytest.mark.with_asan
-
 COMMANDS = "run status history holders verify doctor drain evict depose claim tail shards locks refusals top sweep adopt demo".split()
 WRITER = new_writer()
 

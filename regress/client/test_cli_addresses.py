@@ -11,8 +11,6 @@ from pgserver import LOOPBACK, Server
 from places import NOT_ON_SQLITE
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-pytestmark = pytest.mark.with_asan
-
 PASSWORD = "hush &=+%/@?'é"
 LOGIN, JDBC_LOGIN = f"app:{quote(PASSWORD, safe='')}", f"user=app&password={quote_plus(PASSWORD)}"
 

@@ -14,8 +14,6 @@ from places import AND_SQL_EDITION, NOT_ON_SQLITE, ON_POSTGRESQL, ON_SQLITE
 from replica import Replica
 from sql_edition import INSTALLER, SqlServer
 
-pytestmark = pytest.mark.with_asan
-
 HOUR = 3_600_000
 STEERING = "\x1b\x07\x7f\x9b\u061c\u200e\u200f\u2028\u202e\u2066"
 HOSTILE = f'\x1b[2J\x1b]0;title\x07\r\nforged: {STEERING}é {{"code":"ZF001"}}; hint: \\'

@@ -5,8 +5,6 @@ from client.fleet_keys import FleetKeys
 from log_file import new_writer
 from places import AND_SQL_EDITION, NOT_ON_SQLITE, ON_SQLITE
 
-pytestmark = pytest.mark.with_asan
-
 
 @pytest.fixture(name="fleet")
 def keys_of_a_fleet(database, url, monkeypatch):

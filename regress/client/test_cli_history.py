@@ -14,8 +14,6 @@ from log_file import new_writer
 from places import AND_SQL_EDITION, NOT_ON_SQLITE, ON_SQLITE
 from program import wait_until
 
-pytestmark = pytest.mark.with_asan
-
 COLUMNS = """namespace key seq at cause epoch label since held_ms lease_ms silent_ms next_epoch
     next_label role evicted""".split()
 TIME, SPAN = r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ", r"\d[\d.ms]+"

@@ -11,8 +11,6 @@ from databases import decoded
 from log_file import new_writer
 from places import AND_SQL_EDITION, NOT_ON_SQLITE
 
-pytestmark = pytest.mark.with_asan
-
 DAY = 86_400
 
 

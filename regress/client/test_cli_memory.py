@@ -9,6 +9,8 @@ import pytest
 import variant
 from log_file import new_writer
 
+pytestmark = pytest.mark.plain_build
+
 FENCE = variant.built("client/fence")
 WRITER = new_writer()
 

@@ -10,8 +10,6 @@ from databases import code_of, one
 from log_file import new_writer
 from places import AND_SQL_EDITION, NOT_ON_SQLITE, ON_SQLITE
 
-pytestmark = pytest.mark.with_asan
-
 WRITER = new_writer()
 
 

@@ -85,8 +85,7 @@ def java(timers, folder):
 
 
 @pytest.mark.parametrize("client, lacks", [
-    pytest.param(java, {"eager_poll_pause", "eager_wait", *OF_OWN_POOL} - {"wait_overrun"},
-                 marks=pytest.mark.java),
+    (java, {"eager_poll_pause", "eager_wait", *OF_OWN_POOL} - {"wait_overrun"}),
     (python, []), (node, []), (golang, OF_OWN_POOL),
     (cpp, ["connect_pause", "hanging_connect_pause", "commit_deadline", "term_interval",
            "fleet_interval", *OF_OWN_POOL])])
@@ -111,7 +110,6 @@ def test_the_pauses_after_failed_work(tmp_path):
     assert [in_python, in_node, in_go] == [WORK_PAUSES] * 3
 
 
-@pytest.mark.java
 def test_the_pauses_after_failed_work_in_java(tmp_path):
     pauses = [f"new Timing(10).workPause({one})" for one in [0, *WORK_PAUSES[:-1]]]
 

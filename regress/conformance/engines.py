@@ -75,7 +75,7 @@ class Sqlite:
 
 
 class Packaged(Sqlite):
-    """The library out of one of the wheels that `make check-platforms` has built. A Linux one runs
+    """The library out of one of the wheels that the part `platforms` has built. A Linux one runs
     on the oldest C library that its wheel's tag allows, and aarch64 under qemu-user."""
     TAGS = {"linux-x64": "manylinux_2_17_x86_64", "linux-x64-musl": "musllinux_1_2_x86_64",
             "linux-arm64": "manylinux_2_17_aarch64", "linux-arm64-musl": "musllinux_1_2_aarch64",

@@ -12,8 +12,6 @@ from conformance.engines import TOP, Postgresql, SqlEdition, Sqlite
 from conformance.run import EXECUTORS, WRITERS
 from pgserver import Server
 
-pytestmark = pytest.mark.slow
-
 WRITER, EXECUTOR = WRITERS["w1"], EXECUTORS["e1"]
 MEMORY_CAP = 2 << 30
 

@@ -6,19 +6,20 @@ from conformance.engines import Postgresql, SqlEdition, Sqlite
 from conformance.pglite import Pglite
 from conformance.vectors import ring_hash
 
-ON_OTHER_BUILDS = [pytest.mark.every_major, pytest.mark.with_asserts]
+QUICK, EVERY_BUILD = pytest.mark.quick, pytest.mark.every_build
 # name: (engine, marks)
 DATABASES = {
-    "sqlite": (Sqlite(), []),
-    "postgresql": (Postgresql(), ON_OTHER_BUILDS),
+    "sqlite": (Sqlite(), [QUICK]),
+    "postgresql": (Postgresql(), [QUICK, EVERY_BUILD]),
     "partitioned": (Postgresql("SET fence.entry_partitions = 3; CREATE EXTENSION fence"),
-                    [pytest.mark.slow, *ON_OTHER_BUILDS]),
+                    [EVERY_BUILD]),
     # A package upgrade replaces the library before anyone runs ALTER EXTENSION.
     **{f"not_upgraded_{version.replace('.', '_')}":
-       (Postgresql(f"CREATE EXTENSION fence VERSION '{version}'"), [pytest.mark.slow])
+       (Postgresql(f"CREATE EXTENSION fence VERSION '{version}'"),
+        [pytest.mark.long] if version in release.VERSIONS[1:-1] else [])
        for version in release.VERSIONS},
-    "sql": (SqlEdition(), [pytest.mark.every_major]),
-    "sql_pinned": (SqlEdition("SELECT fence.fence_pin_search_path()"), [pytest.mark.slow]),
+    "sql": (SqlEdition(), [QUICK, EVERY_BUILD, pytest.mark.sql_edition]),
+    "sql_pinned": (SqlEdition("SELECT fence.fence_pin_search_path()"), []),
 }
 NEEDS_UPGRADE = {"delegations_late", "leases", "leases_transaction", "leases_extension",
                  "driver_arguments", "policy"}
@@ -71,7 +72,6 @@ def test_output_is_as_expected(engine, path):
     assert problem is None, problem
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("database", ["sql"])
 @pytest.mark.parametrize("name", ["protect", "protect_assert", "protect_settings"])
 @pytest.mark.expects_in_log('not_asserted: table "job" was written')
@@ -107,6 +107,7 @@ def test_an_excluded_file_would_fail(engine, name):
     assert run.check_file(engine, path, update=False) is not None
 
 
+@pytest.mark.quick
 def test_the_vectors_are_those_of_the_other_implementation():
     made = ring_hash.as_text(ring_hash.vectors())
     assert (run.HERE / "vectors/ring_hash.json").read_text(encoding="utf-8") == made

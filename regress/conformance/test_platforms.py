@@ -1,4 +1,4 @@
-"""The SQLite extension of each platform, out of the packages that `make check-platforms` builds."""
+"""The SQLite extension of each platform, out of the packages that the part `platforms` builds."""
 import contextlib
 import json
 import os
@@ -17,7 +17,7 @@ from commands import succeed
 from conformance import run
 from conformance.engines import BUILD, Packaged, Sqlite, Windows
 
-pytestmark = pytest.mark.platforms
+pytestmark = pytest.mark.long("platforms")
 
 WRITER = run.WRITERS["w1"]
 

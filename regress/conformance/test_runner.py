@@ -6,8 +6,6 @@ import sys
 
 import pytest
 
-pytestmark = pytest.mark.slow
-
 RUN = pathlib.Path(__file__).with_name("run.py")
 
 CLAIM = "-- The first claim.\nSELECT oplog_metadata_upsert('n', 'k', 4, :w1);\n"

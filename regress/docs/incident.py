@@ -246,9 +246,9 @@ class Incident(contextlib.ExitStack):
         self.address["port"] = standby.port
 
 
-def entry(heading, clients=CLIENTS[:1], editions=EDITIONS, first=pytest.mark.slow):
+def entry(heading, clients=CLIENTS[:1], editions=EDITIONS, first=()):
     """Makes a test of a function that takes an Incident. The first client meets every edition, and
-    the others take turns. `first` is the group of the first case; the others are long."""
+    the others take turns. `first` is the mark of the first case; the others are long."""
     cases = CASES[heading] = [(clients[0], edition) for edition in editions] + [
         (client, editions[turn % len(editions)]) for turn, client in enumerate(clients[1:])]
 

@@ -25,6 +25,8 @@ from stage import Stage  # noqa: E402
 from targets import TARGETS, judge  # noqa: E402
 from work import Work  # noqa: E402
 
+pytestmark = pytest.mark.long
+
 
 def test_ratios_are_taken_round_by_round():
     ratio = Figure([2, 30, 400]) / Figure([1, 30, 100])  # that of the medians would be 1
@@ -79,7 +81,6 @@ def test_a_long_whisker_does_not_move_the_number_of_its_bar():
     assert [(text.get_text(), text.xy[0]) for text in axes.texts] == [("443", 0), ("1,103", 0)]
 
 
-@pytest.mark.long
 def test_a_run_leaves_figures_and_their_targets(tmp_path):
     done = subprocess.run([BENCH / "run.py", "--scale", "smoke", "--out", tmp_path, "append", "batch", "traces", "acquire",
                            "quorum", "sql_edition", "campaigns", "fleets"],
@@ -100,7 +101,6 @@ def test_a_run_leaves_figures_and_their_targets(tmp_path):
     assert done.stdout.partition("### Targets")[2].count("\n|") == 2 + sum(key in figures for _, key, _ in TARGETS)
 
 
-@pytest.mark.long
 def test_a_run_of_cycles_and_idle_counts_statements(tmp_path):
     done = subprocess.run(["env", "CLIENTS=python", BENCH / "run.py", "--scale", "smoke", "--out", tmp_path, "cycles", "idle"],
                           capture_output=True, text=True, check=False, timeout=600)
@@ -110,7 +110,6 @@ def test_a_run_of_cycles_and_idle_counts_statements(tmp_path):
     assert figures["cycles.python.hot"] >= 40 and "idle.sql.member.wal_bytes" in figures
 
 
-@pytest.mark.long
 @pytest.mark.expects_in_log('not_asserted: table "fenced" was written')  # in mode warn
 def test_a_run_of_bulk_measures_all_its_targets(tmp_path):
     done = subprocess.run([BENCH / "run.py", "--scale", "smoke", "--out", tmp_path, "bulk"],
@@ -121,7 +120,6 @@ def test_a_run_of_bulk_measures_all_its_targets(tmp_path):
     assert len(plot.costs(figures)) == 1
 
 
-@pytest.mark.long
 @pytest.mark.expects_in_log("fence terminated process")  # on the SQL edition
 def test_a_run_of_recovery_sees_a_stale_write_and_a_leader_that_never_yields(tmp_path):
     done = subprocess.run([BENCH / "run.py", "--scale", "smoke", "--out", tmp_path, "recovery"],
@@ -136,7 +134,6 @@ def test_a_run_of_recovery_sees_a_stale_write_and_a_leader_that_never_yields(tmp
     assert "recovery.hang.checked.seconds" not in figures
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("commits, stale", [
     ("(0, 1, 10), (0, 1, 11), (0, 2, 12)", 0), ("(0, 1, 10), (0, 2, 11), (0, 1, 12), (0, 2, 13)", 1),
     ("(0, 2, 10), (0, 1, 11), (0, 1, 12)", 2), ("(0, 2, 10), (1, 1, 11)", 0)])
@@ -144,7 +141,6 @@ def test_a_write_is_stale_after_one_of_a_later_term_to_its_shard(server, commits
     assert server.sql(STALE.format(f"(VALUES {commits}) AS c(shard, term, committed)")) == str(stale)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("seconds, stale, text", [
     (5.0, 0, "5.0"), (5.1, 0, "**5.1, missed**"), (None, 0, "**never, missed**"), (1.0, 3, "2.0, **3 stale**")])
 def test_recovery_shows_the_slowest_client(seconds, stale, text):
@@ -180,7 +176,6 @@ def test_a_run_of_scaling_has_every_public_name(server, engine):
     assert public_names(server, engine) - called == set(UNMEASURED[engine])
 
 
-@pytest.mark.long
 def test_a_run_of_scaling_makes_every_call(tmp_path):
     done = subprocess.run([BENCH / "run.py", "--scale", "smoke", "--out", tmp_path, "scaling"],
                           capture_output=True, text=True, check=False, timeout=300)

@@ -2,8 +2,11 @@
 import os
 import re
 
+import pytest
 from commands import BUILD, make_variable, succeed
 from pgserver import TOP
+
+pytestmark = pytest.mark.long
 
 
 def test_one_line_installs_the_command(tmp_path):

@@ -11,6 +11,8 @@ import pytest
 import variant
 from docs.demo_stage import LONGEST, PYTHON, Stage, go_to_prompt
 
+pytestmark = pytest.mark.long
+
 DEMO = str(variant.TOP / "examples/demo/paused_writer.py")
 
 
@@ -74,7 +76,7 @@ def test_a_terminal_gets_colours_unless_they_are_not_wanted(stage, more, coloure
     assert (b"\x1b[" in output) == coloured
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 def test_without_the_check_of_ownership_the_demo_fails(stage):
     unchecked = variant.build_unchecked()
 
@@ -107,7 +109,6 @@ def test_without_the_library_it_says_how_to_build_it(stage):
 # Act 2: A runs. Act 3: A is frozen. Act 5: B has gone on, A was refused.
 @pytest.mark.parametrize("act, frozen", [(2, [False]), (3, [True]), (5, [False, False])])
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
-@pytest.mark.sampled
 def test_a_signal_in_the_middle_leaves_nothing_behind(stage, act, frozen, number):
     demo = stage.start_stepping()
     go_to_prompt(demo, act)

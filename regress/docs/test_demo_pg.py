@@ -12,6 +12,8 @@ from docs import demo_stage
 from docs.demo_stage import LONGEST, PYTHON, go_to_prompt
 from pgserver import Server
 
+pytestmark = pytest.mark.long
+
 DEMO = str(variant.TOP / "examples/demo/paused_transaction.py")
 
 
@@ -81,7 +83,7 @@ def test_a_pipe_gets_no_colour_codes(stage):
     assert "\x1b" not in stage.run().stdout
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 def test_without_the_check_at_commit_the_demo_fails(tmp_path):
     with Server(build=variant.pg_build("commit_check")) as unchecked:
         done = Stage(tmp_path, unchecked).run()
@@ -113,7 +115,6 @@ def test_the_command_of_make_demo_pg_needs_no_server_that_runs(stage):
 # Act 2: A is in autocommit. Act 3: A is frozen. Act 4: B has gone on.
 @pytest.mark.parametrize("act, frozen", [(2, [False]), (3, [True]), (4, [True, False])])
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
-@pytest.mark.sampled
 def test_a_signal_in_the_middle_leaves_nothing_behind(stage, act, frozen, number):
     demo = stage.start_stepping()
     go_to_prompt(demo, act)

@@ -11,7 +11,7 @@ from docs.sweeping import check_sweep
 from program import wait_until
 from sql_edition import APP, INSTALLER, SqlServer
 
-pytestmark = pytest.mark.newest
+pytestmark = [pytest.mark.long, pytest.mark.newest]
 
 GRANTS = f"""SELECT fence.fence_grant_writer('{APP}');
              GRANT ALL ON ALL TABLES IN SCHEMA public TO {APP}"""

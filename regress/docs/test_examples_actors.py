@@ -17,7 +17,7 @@ from pgserver import Server
 from program import LONGEST, wait_until
 from sql_edition import APP, SqlServer
 
-pytestmark = [pytest.mark.examples, pytest.mark.expects_in_log("fence terminated process")]
+pytestmark = [pytest.mark.long, pytest.mark.expects_in_log("fence terminated process")]
 
 RECIPE = variant.TOP / "examples/recipes/actors"
 FENCED = "SELECT key, convert_from(payload, 'UTF8') FROM fence.oplog_entries"
@@ -96,7 +96,7 @@ def test_every_request_completes_and_is_stored_once(kind, actors, start):
         assert [post(last.address, path)[0] for path in ("/", "//r/1", "/a/r/x")] == [400] * 3
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 def test_without_fence_a_request_is_stored_twice(page_server, start):
     page_server.sql((RECIPE / "unfenced.sql").read_text())
     stored, _ = play(page_server, start, "off", 150, page_server.variables())
@@ -116,7 +116,7 @@ runpy.run_path(sys.argv.pop(1), run_name="__main__")
 """
 
 
-@pytest.mark.parametrize("kind", [Server, pytest.param(SqlServer, marks=pytest.mark.long)])
+@pytest.mark.parametrize("kind", [Server, SqlServer])
 def test_an_actor_with_100000_events_reopens_from_its_snapshot(kind, start):
     def serve(*requests):
         """Returns the totals, and the first idx and number of entries of the actor's opening."""

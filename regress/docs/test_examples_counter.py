@@ -6,7 +6,7 @@ from docs import example_stage
 from docs import sqlite_stage
 from program import LONGEST
 
-pytestmark = pytest.mark.examples
+pytestmark = pytest.mark.long
 
 
 def check_no_update_is_lost(stage, counter):

@@ -7,7 +7,7 @@ import variant
 from databases import one
 from program import LONGEST, wait_until
 
-pytestmark = pytest.mark.examples
+pytestmark = pytest.mark.long
 
 BUSY = 5  # an exit status of the command
 

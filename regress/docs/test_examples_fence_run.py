@@ -12,7 +12,7 @@ from pgserver import Server
 from program import LONGEST, wait_until
 from sql_edition import SqlServer
 
-pytestmark = [pytest.mark.examples, pytest.mark.expects_in_log("fence terminated process")]
+pytestmark = [pytest.mark.long, pytest.mark.expects_in_log("fence terminated process")]
 
 RECIPE = variant.TOP / "examples/recipes/fence_run"
 
@@ -92,7 +92,7 @@ def test_one_leads_until_sigterm_and_a_superseded_program_is_refused(db, lead, t
     assert epochs(db) == sorted(epochs(db))
 
 
-@pytest.mark.parametrize("recipe_server", [SqlServer, pytest.param(Server, marks=pytest.mark.long)],
+@pytest.mark.parametrize("recipe_server", [SqlServer, Server],
                          indirect=True)
 def test_a_leader_that_hangs_hands_over(db, lead):
     with db.transaction():

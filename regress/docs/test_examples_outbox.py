@@ -11,7 +11,7 @@ from pgserver import DATABASE, Server
 from program import LONGEST, wait_until
 from sql_edition import SqlServer
 
-pytestmark = [pytest.mark.examples, pytest.mark.expects_in_log("fence terminated process")]
+pytestmark = [pytest.mark.long, pytest.mark.expects_in_log("fence terminated process")]
 
 RECIPE = variant.TOP / "examples/recipes/outbox"
 ADD = "INSERT INTO outbox(account, cents) VALUES (%s, %s)"
@@ -114,7 +114,7 @@ def test_a_frozen_member_cannot_apply_an_event_again_or_move_the_checkpoint(reci
     assert (published(frozen), published(successor)[:2]) == ([1], [1, 2])
 
 
-@pytest.mark.parametrize("recipe_server", [SqlServer, pytest.param(Server, marks=pytest.mark.long)],
+@pytest.mark.parametrize("recipe_server", [SqlServer, Server],
                          indirect=True)
 def test_the_shards_of_a_killed_member_move(recipe_server, member):
     accounts = {f"a{number}": 1 for number in range(200)}
@@ -127,7 +127,6 @@ def test_the_shards_of_a_killed_member_move(recipe_server, member):
     assert len(set(re.findall(r"^event (\d+):", killed.said() + successor.said(), re.M))) == 200
 
 
-@pytest.mark.long
 def test_a_shard_whose_broker_hangs_is_taken_again(recipe_server, member):
     produce(recipe_server, ("ada", 1))
     relay = member("lease: '2s', maxStall: '2s'", HANG)
@@ -135,7 +134,6 @@ def test_a_shard_whose_broker_hangs_is_taken_again(recipe_server, member):
     assert published(relay)[:2] == [1, 1]
 
 
-@pytest.mark.long
 def test_no_event_is_skipped_after_a_restore_into_a_new_cluster(recipe_server, member, tmp_path):
     old = recipe_server
     old.sql("DO $$ BEGIN FOR i IN 1..20000 LOOP PERFORM pg_current_xact_id(); ROLLBACK;"

@@ -7,7 +7,7 @@ import transcript
 import variant
 from program import LONGEST
 
-pytestmark = pytest.mark.examples
+pytestmark = pytest.mark.long
 
 RECIPE = variant.TOP / "examples/recipes/outside_store"
 KEY = "../a@1/*"  # which must not be read as a path, an epoch or a pattern

@@ -9,7 +9,7 @@ from docs.sweeping import check_sweep
 from pgserver import Server
 from program import wait_until
 
-pytestmark = pytest.mark.examples
+pytestmark = pytest.mark.long
 
 # Where a program is frozen, as stop_at.py has it: in front of its transaction; in it, after the
 # assertion, with no lock on a row; in front of COMMIT, with one. fence_evict ends the last two. So
@@ -307,21 +307,21 @@ def fixture_make_stage(unchecked, tmp_path):
         stage.close()
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 def test_without_the_check_a_late_failure_replaces_what_was_done(make_stage):
     stage = make_stage("job_queue")
     rescue(stage, "asserted")
     wait_until(lambda: stage.ask(OUTCOMES) == [(1, 1, "failed", "attempt 1\n")])
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 def test_without_the_check_two_lead(make_stage):
     stage = make_stage("leader")
     depose(stage, "asserted")
     wait_until(lambda: terms(stage) != sorted(terms(stage)))
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 def test_without_the_check_money_is_made(make_stage):
     stage = make_stage("accounts")
     replace_actor(stage, "asserted")

@@ -20,7 +20,7 @@ from go_programs import application
 from node_modules import node_path
 from program import LONGEST, wait_until
 
-pytestmark = pytest.mark.examples
+pytestmark = pytest.mark.long
 
 RECIPES = variant.TOP / "examples/recipes"
 PAGE = RECIPES / "README.md"
@@ -29,7 +29,7 @@ CHECKPOINTS = "checkpoints", "checkpoint_blobs", "checkpoint_writes"
 SPEND_50 = "INSERT INTO purchase(customer, cents) VALUES (7, 50)"
 LOGGED = re.compile(r"FenceWarning|--trace-warnings|(lost|waiting for) key ")
 # With FENCE=off, a case proves that the one with Fence can fail.
-off = functools.partial(pytest.param, "off", marks=pytest.mark.mutations)
+off = functools.partial(pytest.param, "off", marks=pytest.mark.long("mutants"))
 both_ways = pytest.mark.parametrize("fence, cents", [off(100), ("on", 150)])
 
 
@@ -252,7 +252,7 @@ def test_gorm(db, run, built, fence, cents):
         db, lambda: run("gorm/bill.go", 7), fence, "gate") == [(7, cents)]
 
 
-@pytest.mark.with_newest
+@pytest.mark.newest(also="debian")
 @both_ways
 def test_sqlalchemy_and_alembic(db, run, fence, cents):
     if not all(map(importlib.util.find_spec, ("alembic", "psycopg2"))):
@@ -270,7 +270,7 @@ def test_sqlalchemy_and_alembic(db, run, fence, cents):
 
 
 @pytest.mark.parametrize("fence, fees", [
-    off(2), pytest.param("on", 1, marks=pytest.mark.with_newest)])
+    off(2), pytest.param("on", 1, marks=pytest.mark.newest(also="debian"))])
 def test_a_scheduled_job_on_three_hosts(db, run, fees):
     def host(day="2030-01-01"):
         return run("scheduled_job/charge.py", day)
@@ -339,7 +339,7 @@ def django_project(request, start, tmp_path):
         server.sql(f"DROP DATABASE {name} WITH (FORCE)")
 
 
-@pytest.mark.with_newest
+@pytest.mark.newest(also="debian")
 def test_djangos_own_suite_passes(project):
     for options in [[]] if "SQLITE" in project.variables else [[], ["--parallel", "2"]]:
         finish(suite := project.manage("runs_owner", "test", "runs", *options))
@@ -369,7 +369,7 @@ def cancel_the_run_of_a_frozen_worker(project, document, in_a_request=False):
     return finish(worker), project.runs()[-1]
 
 
-@pytest.mark.with_newest
+@pytest.mark.newest(also="debian")
 def test_django_migrates_rows_and_then_a_cancelled_run_stays_cancelled(project, tmp_path):
     finish(project.manage("runs_owner", "migrate", "runs", "0002"))
     # Negative IDs leave 1 for the next rows, with or without a sequence.
@@ -388,7 +388,7 @@ def test_django_migrates_rows_and_then_a_cancelled_run_stays_cancelled(project, 
 
 
 @pytest.mark.parametrize("project", ["SQLite"], indirect=True)
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 def test_django_without_fence_overwrites_the_cancellation(project, tmp_path):
     project.variables["FENCE"] = "off"
     finish(project.manage("runs_owner", "migrate"))
@@ -398,9 +398,9 @@ def test_django_without_fence_overwrites_the_cancellation(project, tmp_path):
 
 @pytest.mark.parametrize("project, fence, outcome", [
     pytest.param("extension", "off", ('{"state": "done"}', ("done", 3)),
-                 marks=pytest.mark.mutations),
+                 marks=pytest.mark.long("mutants")),
     pytest.param("extension", "on", ('{"refused": "ZF003"}', ("cancelled", 0)),
-                 marks=pytest.mark.with_newest),
+                 marks=pytest.mark.newest(also="debian")),
     ("SQL edition", "on", ('{"refused": "ZF003"}', ("cancelled", 0)))], indirect=["project"])
 def test_django_cancels_a_frozen_atomic_request(project, tmp_path, fence, outcome):
     project.variables["FENCE"] = fence

@@ -14,7 +14,7 @@ from docs import example_stage
 from docs import sqlite_stage
 from program import LONGEST, Program, wait_until
 
-pytestmark = pytest.mark.examples
+pytestmark = pytest.mark.long
 
 # Leases: one that runs out soon, and one that does not, however busy the machine is.
 SHORT, LONG = 1, 20

@@ -16,7 +16,7 @@ from docs.sweeping import check_sweep
 from log_file import new_writer
 from program import wait_until
 
-pytestmark = pytest.mark.examples
+pytestmark = pytest.mark.long
 
 # Where a program is frozen, as watched.py has it. Outside: just after the acquire; the work done, before
 # the transaction. Inside: before the assertion, behind it, before COMMIT.
@@ -342,7 +342,7 @@ def fixture_unchecked():
     return variant.build_unchecked()
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 @pytest.mark.parametrize("way", WAYS)
 def test_without_the_check_a_late_failure_replaces_what_was_done(make_stage, unchecked, way):
     stage = make_queue(make_stage, way, unchecked)
@@ -350,7 +350,7 @@ def test_without_the_check_a_late_failure_replaces_what_was_done(make_stage, unc
     wait_until(lambda: stage.ask(OUTCOMES) == [(1, 1, "failed", "attempt 1\n")])
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 @pytest.mark.parametrize("way", WAYS)
 def test_without_the_check_a_forgotten_assertion_does_the_same(make_stage, unchecked, way):
     stage = make_queue(make_stage, way, unchecked)
@@ -358,7 +358,7 @@ def test_without_the_check_a_forgotten_assertion_does_the_same(make_stage, unche
     wait_until(lambda: stage.ask(OUTCOMES) == [(1, 1, "failed", "attempt 1\n")])
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 @pytest.mark.parametrize("way", WAYS)
 def test_without_the_check_two_lead(make_stage, unchecked, way):
     stage = make_stage("leader", way, unchecked)

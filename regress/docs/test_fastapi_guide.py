@@ -8,7 +8,7 @@ from program import wait_until
 from sql_edition import INSTALLER
 from templates import new_database
 
-pytestmark = pytest.mark.newest
+pytestmark = [pytest.mark.long, pytest.mark.newest]
 
 WARNING = "ended in another context"
 

@@ -13,7 +13,7 @@ from program import LONGEST, wait_until
 from sql_edition import INSTALLER
 from templates import new_database
 
-pytestmark = pytest.mark.newest
+pytestmark = [pytest.mark.long, pytest.mark.newest]
 
 EACH_GUIDE = pytest.mark.parametrize("guide", NODE_GUIDES)
 WITH_PRISMA = pytest.mark.parametrize("guide", ["nestjs"])

@@ -16,7 +16,7 @@ def test_there_are_documents_with_sessions():
     assert {"python.md", "queues.md"} <= {path.name for path in DOCUMENTS}
 
 
-@pytest.mark.with_newest
+@pytest.mark.newest(also="debian")
 @pytest.mark.parametrize("document", DOCUMENTS, ids=lambda path: path.name)
 def test_what_is_shown_is_what_is_printed(document, page_server, tmp_path):
     if creates_the_extension(document):

@@ -9,9 +9,9 @@ import node_modules
 import psycopg
 import pytest
 import readme_leader
-import sources
 import transcript
 import variant
+from commands import succeed
 from docs.guide_project import blocks
 from manual import statements
 from pgserver import Server
@@ -20,8 +20,7 @@ from readme_leader import README
 from silent_host import SilentHost
 from sql_edition import APP, INSTALLER, SqlServer
 
-pytestmark = pytest.mark.quick
-
+NEW_INSTALLATION = True
 CHECKLIST = transcript.TOP / "docs/operations/production.md"
 
 
@@ -63,6 +62,7 @@ def run(set_up, start, tmp_path):
     return lambda name: start_as_app(start, set_up, readme_leader.save(name, tmp_path))
 
 
+@pytest.mark.quick
 def test_the_first_screen_has_the_version_and_the_commands():
     screen = "".join(README.read_text(encoding="utf-8").splitlines(keepends=True)[:20])
     version = json.loads((transcript.TOP / "package.json").read_text())["version"]
@@ -72,7 +72,7 @@ def test_the_first_screen_has_the_version_and_the_commands():
 
 
 @pytest.mark.parametrize("name", [pytest.param("billing.py", marks=pytest.mark.newest),
-                                  pytest.param("billing.mjs", marks=pytest.mark.slow)])
+                                  "billing.mjs"])
 def test_the_job_writes_its_protected_table_once(name, start, tmp_path):
     if name.endswith(".mjs"):
         node_modules.link_modules(tmp_path)
@@ -86,6 +86,7 @@ def test_the_job_writes_its_protected_table_once(name, start, tmp_path):
             db.execute("INSERT INTO invoice(cents) VALUES (100)")
 
 
+@pytest.mark.quick
 def test_the_spring_lines_are_those_of_the_tested_guide():
     text = README.read_text(encoding="utf-8")
     dependency = ":".join(re.findall(r">(.+)</", *blocks("spring", "xml")))
@@ -94,8 +95,7 @@ def test_the_spring_lines_are_those_of_the_tested_guide():
     assert dict(transcript.BLOCK.findall(text))["diff"] in blocks("spring", "diff")
 
 
-@pytest.mark.with_newest
-@pytest.mark.slow
+@pytest.mark.newest(also="debian")
 def test_the_program_without_a_client_is_refused_and_releases_its_key(set_up, run):
     shown, = blocks("programs", "text")
     program = run("pay.py")
@@ -106,7 +106,6 @@ def test_the_program_without_a_client_is_refused_and_releases_its_key(set_up, ru
     assert set_up.sql("SELECT count(*) FROM fence.oplog_metadata WHERE key = '42'") == "0"
 
 
-@pytest.mark.slow
 def test_the_leader(set_up, run, tmp_path):
     """Each language meets one edition, because a takeover takes ten seconds."""
     name = "leader.py" if isinstance(set_up, SqlServer) else "leader.mjs"
@@ -115,8 +114,7 @@ def test_the_leader(set_up, run, tmp_path):
     readme_leader.play(set_up, lambda: run(name))
 
 
-@pytest.mark.with_newest
-@pytest.mark.slow
+@pytest.mark.newest(also="debian")
 def test_the_leader_resumes_behind_a_first_host_that_drops_all_packets(start, tmp_path):
     def ticks():
         return int(server.sql("SELECT count(*) FROM tick"))
@@ -136,7 +134,6 @@ def test_the_leader_resumes_behind_a_first_host_that_drops_all_packets(start, tm
         leader.kill()
 
 
-@pytest.mark.slow
 def test_the_scheduled_job_runs_on_one_of_three_hosts(run):
     hosts = [run("nightly.py") for _ in range(3)]
 
@@ -144,7 +141,6 @@ def test_the_scheduled_job_runs_on_one_of_three_hosts(run):
     assert sorted(host.said().split()[-1] for host in hosts) == ["ran", "skipped", "skipped"]
 
 
-@pytest.mark.slow
 def test_the_fleet_waits_for_the_database_and_hands_its_shards_on(set_up, run):
     def has_all(member):
         return set(re.findall(r"working on shard (\d+)", member.said())) == set("0123")
@@ -161,7 +157,6 @@ def test_the_fleet_waits_for_the_database_and_hands_its_shards_on(set_up, run):
     wait_until(lambda: has_all(second))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("edition", ["extension", "sql"])
 def test_the_checklist_satisfies_the_doctor_and_counts_the_connections(edition, start):
     page = CHECKLIST.read_text(encoding="utf-8")
@@ -175,6 +170,7 @@ def test_the_checklist_satisfies_the_doctor_and_counts_the_connections(edition, 
         assert server.sql("SELECT count(*) FROM pg_stat_activity WHERE usename = 'app'") == stated
 
 
+@pytest.mark.quick
 def test_make_sqlite_shell_opens_a_shell_with_fence_loaded():
     build = transcript.extension().parents[1]
     done = subprocess.run(["make", "-s", f"BUILD={build}", "sqlite-shell", "FILE=:memory:"],
@@ -184,11 +180,11 @@ def test_make_sqlite_shell_opens_a_shell_with_fence_loaded():
     assert (done.returncode, done.stdout, done.stderr) == (0, "7\n", "")
 
 
+@pytest.mark.quick
 def test_every_make_target_in_the_manual_exists():
     manual = "".join(page.read_text(encoding="utf-8") for page in transcript.PAGES)
     commands = set(re.findall(r"(?:^|[`(]|sudo )make (?:-s )?([a-z-]+)", manual, re.M))
-    makefiles = "".join((transcript.TOP / name).read_text(encoding="utf-8") for name in
-                        ("Makefile", *sources.files(".mk")))
+    rules = succeed("make", "--print-data-base", "--dry-run", "help")
 
     assert commands >= {"demo", "check"}
-    assert commands - set(re.findall(r"(?:^| )([a-z-]+)(?=[ a-z-]*:)", makefiles, re.M)) == set()
+    assert commands - set(re.findall(r"^([a-z-]+):", rules, re.M)) == set()

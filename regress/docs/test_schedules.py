@@ -135,7 +135,8 @@ def has_succeeded(host):
 
 @pytest.mark.parametrize("make, fault", [
     pytest.param(make, fault, id=f"{make.__name__}-{fault}",
-                 marks={(crontab, "hangs"): [], (apscheduler, "fails"): pytest.mark.with_newest}
+                 marks={(crontab, "hangs"): [],
+                        (apscheduler, "fails"): pytest.mark.newest(also="debian")}
                  .get((make, fault), pytest.mark.long))
     for make in (crontab, program, apscheduler, nightly, billing)
     for fault in ("hangs", "fails", "is killed")])

@@ -12,13 +12,14 @@ import transcript
 import variant
 from databases import code_of, open_database
 
+pytestmark = pytest.mark.long
+
 PAGE = (transcript.TOP / "docs/operations/schema-tools.md").read_text(encoding="utf-8")
 # Each block begins with the name of its file.
 PRINTED = {re.match(r"# ([^,\n]+)", body)[1]: body
            for language, body in transcript.BLOCK.findall(PAGE) if language in ("python", "ruby")}
 INSTALLS = re.compile(r'fencedb\.sql_edition\(\)|Rails\.root\.join\("db/fence.sql"\)\.read')
 CREATES = re.search(r"`(CREATE EXTENSION .*?)`", PAGE)[1]
-EXTENSION = pytest.param("extension", marks=pytest.mark.long)
 
 
 class Project:
@@ -96,8 +97,8 @@ def upgrade():
 """
 
 
-@pytest.mark.with_newest
-@on("SQLite", "SQL edition", EXTENSION)
+@pytest.mark.newest(also="debian")
+@on("SQLite", "SQL edition", "extension")
 def test_alembics_autogenerate_finds_only_the_users_change(project):
     def alembic(*words):
         project.run(sys.executable, "-m", "alembic", *words)
@@ -142,8 +143,8 @@ class Protection(TestCase):
 """
 
 
-@pytest.mark.with_newest
-@on("SQL edition", EXTENSION)
+@pytest.mark.newest(also="debian")
+@on("SQL edition", "extension")
 def test_djangos_migration_protects_the_database_and_the_test_database(project):
     def manage(*words):
         return project.run(sys.executable, "manage.py", *words)
@@ -206,7 +207,6 @@ RAILS = {
         end"""}
 
 
-@pytest.mark.long
 @on("SQL edition", "extension")
 def test_rails_loads_protected_databases_from_structure_sql(project):
     if not shutil.which("ruby") or subprocess.call(

@@ -101,7 +101,7 @@ COMMANDS = {
 
 
 @pytest.mark.parametrize("driver", [
-    pytest.param(name, marks=[pytest.mark.with_newest] * (name in ("psycopg", "JDBC")))
+    pytest.param(name, marks=[pytest.mark.newest(also="debian")] * (name in ("psycopg", "JDBC")))
     for name in COMMANDS])
 def test_a_url_leads_past_a_host_that_is_down_a_standby_or_silent(hosts, driver, start, tmp_path):
     server, bad_ports = hosts

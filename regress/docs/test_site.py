@@ -27,8 +27,8 @@ frame.onload = () => {
 document.body.append(frame);
 """
 
-pytestmark = pytest.mark.skipif(
-    not PYTHON.exists(), reason="MkDocs is not installed; `scripts/deps docs` needs micromamba")
+pytestmark = [pytest.mark.long, pytest.mark.skipif(
+    not PYTHON.exists(), reason="MkDocs is not installed; `scripts/deps docs` needs micromamba")]
 
 
 @pytest.fixture
@@ -185,7 +185,6 @@ def test_the_java_reference_leads_to_the_javadoc_of_both_jars(site):
         assert f'href="{package}/package-summary.html"' in index.read_text()
 
 
-@pytest.mark.long
 def test_no_page_is_wider_than_a_phone(browser, site):
     """Each page is shown in a frame without its scripts, which would double the time."""
     index = json.loads((SITE / "search/search_index.json").read_text())

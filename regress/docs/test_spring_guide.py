@@ -19,7 +19,7 @@ from pghost import LOOPBACK, free_port
 from program import wait_until
 from sql_edition import INSTALLER, SqlServer
 
-pytestmark = [pytest.mark.java, pytest.mark.expects_in_log("fence terminated process")]
+pytestmark = [pytest.mark.long, pytest.mark.expects_in_log("fence terminated process")]
 
 # What an IDE would add to the guide's examples.
 IMPORTS = {

@@ -17,6 +17,8 @@ from pghost import LOOPBACK, free_port
 from program import Program
 from sql_edition import APP, GRANTS, INSTALLER, SqlServer
 
+pytestmark = pytest.mark.long
+
 PAGE = (transcript.TOP / "docs/operations/schema-tools.md").read_text(encoding="utf-8")
 RELEASED = transcript.TOP / "migrations/portable/fence-0.5.0.sql"
 CURRENT = transcript.TOP / "fence.sql"

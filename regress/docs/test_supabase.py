@@ -12,6 +12,8 @@ import transcript
 from docs.sweeping import check_sweep
 from sql_edition import INSTALLER, SqlServer
 
+pytestmark = pytest.mark.long
+
 PAGE = (transcript.TOP / "docs/operations/supabase.md").read_text(encoding="utf-8")
 BLOCKS = [body for language, body in transcript.BLOCK.findall(PAGE) if language == "pgsql"]
 API = "anon, authenticated, service_role"
@@ -73,7 +75,7 @@ class Project:
 
 
 @pytest.fixture(name="project", scope="module", params=[
-    "as installed", pytest.param("pinned", marks=pytest.mark.long)])
+    "as installed", "pinned"])
 def set_up_project(request):
     with SqlServer() as server:
         server.create_database("project", install=False)

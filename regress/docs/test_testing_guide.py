@@ -7,6 +7,8 @@ import pytest
 import transcript
 from sql_edition import INSTALLER
 
+pytestmark = pytest.mark.long
+
 SNIPPETS = dict(transcript.BLOCK.findall((transcript.TOP / "docs/guide/testing.md").read_text()))
 TEST_IN_PGLITE = """
     import { db } from './database.mjs';
@@ -29,7 +31,6 @@ def test_the_step_of_the_workflow_installs_the_sql_edition(sql_server):
         assert sql_server.sql("SELECT fence.fence_acquire('n', 'k') ->> 'epoch'", name) == "1"
 
 
-@pytest.mark.long
 def test_pglite_refuses_a_superseded_owner_and_can_be_reset(tmp_path):
     node_modules.link_modules(tmp_path)
     (tmp_path / "database.mjs").write_text(SNIPPETS["js"])

@@ -6,6 +6,7 @@ import transcript
 from program import LONGEST
 from sql_edition import SqlServer
 
+NEW_INSTALLATION = True
 PAGE = transcript.TOP / "docs/tutorial.md"
 # What providers give their customers.
 ADMIN = "CREATE ROLE admin LOGIN CREATEROLE CREATEDB"

@@ -66,7 +66,7 @@ def test_a_bad_port_is_an_error(make, port):
     assert status != 0 and f"must be a number from 1024 to 65535, not '{port}'" in said
 
 
-@pytest.mark.majors
+@pytest.mark.needs_server("pg18")
 def test_a_running_server_keeps_the_pg_config_that_started_it(make):
     version = succeed(find_pg_config(), "--version").split()[1]
     succeed(*make, "pg-start")

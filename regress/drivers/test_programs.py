@@ -55,7 +55,7 @@ def each(drivers):
     """Node's drivers come from npm, so they have no second set."""
     return pytest.mark.parametrize("driver", [
         name if name in ("node-postgres", "better-sqlite3")
-        else pytest.param(name, marks=pytest.mark.with_newest) for name in drivers])
+        else pytest.param(name, marks=pytest.mark.newest(also="debian")) for name in drivers])
 
 
 def make_accounts(database):

@@ -19,7 +19,7 @@ def fenced(tmp_path):
         yield db
 
 
-@pytest.mark.with_newest
+@pytest.mark.newest(also="debian")
 def test_apsw_stores_the_block_after_a_refused_one(db, tmp_path):
     """In its own process, because the APSW of PyPI has another copy of SQLite than this one."""
     pytest.importorskip("apsw", reason="apsw is not installed; run `scripts/deps drivers`")
@@ -29,7 +29,7 @@ def test_apsw_stores_the_block_after_a_refused_one(db, tmp_path):
     assert db.execute("SELECT * FROM note").fetchall() == [("later",)] * 2
 
 
-@pytest.mark.with_newest
+@pytest.mark.newest(also="debian")
 def test_jdbc_lists_columns_once_fence_is_loaded_and_needs_begin_after_zf009(db, tmp_path):
     output = succeed("java", "-cp", jar("sqlite-jdbc"), Path(__file__).with_name("SqliteJdbc.java"),
                      tmp_path / "app.db", EXTENSION, REFUSED)

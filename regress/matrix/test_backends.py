@@ -3,6 +3,7 @@ import concurrent.futures
 import functools
 
 import pytest
+import templates
 from matrix import calls
 from matrix import pg_cell
 from matrix import pg_jobs
@@ -10,7 +11,6 @@ from matrix.calls import ALONE, BLOCK
 from matrix.pg_cell import SCHEMA, SETTINGS, BriefCell, Ended, PgCell
 from matrix.pg_contexts import CONTEXTS
 from matrix.pg_jobs import Jobs
-from pgserver import DATABASE
 from program import wait_until
 from synchronous import CANCELLED_WAIT, Pair
 
@@ -21,8 +21,8 @@ def table_under(policy):
     return table
 
 
-def slow_if(is_slow, *values):
-    return pytest.param(*values, marks=pytest.mark.slow if is_slow else pytest.mark.long)
+def in_gate_if(condition, *values):
+    return pytest.param(*values, marks=() if condition else pytest.mark.long)
 
 
 @pytest.fixture(name="pair", scope="module")
@@ -33,8 +33,7 @@ def primary_and_standby():
 
 
 def renew_database(pair, policy):
-    pair.primary.sql(f"DROP DATABASE {DATABASE} WITH (FORCE)", database="postgres")
-    pair.primary.create_database()
+    templates.renew_database(pair.primary)
     pair.primary.sql(SCHEMA)
     pair.set_policy(policy)
 
@@ -44,7 +43,7 @@ def check(pair, context, table, **options):
         pytest.fail(failed, pytrace=False)
 
 
-@pytest.mark.parametrize("name", [slow_if(name == "block", name) for name in CONTEXTS])
+@pytest.mark.parametrize("name", [in_gate_if(name == "block", name) for name in CONTEXTS])
 def test_under_quorum(pair, name):
     """Memory is measured in one context, in which a reply is held for every repetition."""
     context = CONTEXTS[name]
@@ -55,7 +54,7 @@ def test_under_quorum(pair, name):
 
 
 @pytest.mark.parametrize("policy, name", [
-    slow_if((policy, name) == ("quorum", "procedure"), policy, name)
+    in_gate_if((policy, name) == ("quorum", "procedure"), policy, name)
     for policy in ("local", "quorum") for name in pg_jobs.CONTEXTS])
 def test_from_a_worker(pair, policy, name):
     table = table_under(policy)
@@ -133,10 +132,10 @@ def calls_that_wait(pair):
     return waiting
 
 
-@pytest.mark.with_asserts
+@pytest.mark.needs_server("asserts")
 @pytest.mark.expects_in_log(CANCELLED_WAIT)
 @pytest.mark.parametrize("caller, how", [
-    slow_if(how != "shutdown", caller, how) for caller in ("client", "worker")
+    in_gate_if(how != "shutdown", caller, how) for caller in ("client", "worker")
     for how in ("cancel", "terminate", "shutdown") if (caller, how) != ("client", "cancel")])
 def test_a_wait_that_is_cut_short(pair, waiting, caller, how):
     assert list(cut_short(pair, waiting, caller, how)) == list(waiting)

@@ -8,15 +8,14 @@ from matrix import pg_contexts
 from matrix.calls import BLOCK, Call
 from matrix.pg_cell import SCHEMA, SETTINGS
 from matrix.pg_contexts import CONTEXTS
-from pgserver import DATABASE, Server
+from pgserver import Server
+from templates import renew_database
 
 CALLS = calls.table_of(calls.EXTENSION)
 LOGICAL = pytest.mark.parametrize("host", ["logical"], indirect=True)
 # PostgreSQL 15 fails an assertion of its own if PL/pgSQL catches any error during a COMMIT.
 TRIPS_THE_SERVER = {"deferred_to_commit": ["caught claim"], "in_held_cursor": ["caught claim"]}
-# Each of these resembles another context.
-LONG = ("sql_function cte copy_to lateral in_query_of_loop in_scroll_cursor deferred_trigger"
-        " savepoint").split()
+WITH_ASSERTIONS = pytest.mark.needs_server("asserts")
 
 
 @pytest.fixture(name="host", scope="module")
@@ -31,8 +30,7 @@ def run_in_new_database(host):
     # With a grant that stays, the rows that grant and revoke need not rewrite the catalog.
     host.sql(f"SELECT fence_grant_writer('app', 'stays'); {SCHEMA}")
     yield functools.partial(pg_cell.failures, host)
-    host.sql(f"DROP DATABASE {DATABASE} WITH (FORCE)", database="postgres")
-    host.create_database()
+    renew_database(host)
 
 
 @LOGICAL
@@ -41,21 +39,35 @@ def test_every_call_in_a_loop(failures):
         pytest.fail(failed, pytrace=False)
 
 
-@pytest.mark.parametrize("host, name", [
-    pytest.param(level, name, marks=pytest.mark.asserts if level == "logical" and name not in LONG
-                 else pytest.mark.long)
-    for level in ("logical", "replica") for name in CONTEXTS], indirect=["host"], scope="module")
-def test_every_call(host, failures, name):
+def check_context(host, failures, name, cell):
     context = CONTEXTS[name]
     if name == "pipeline" and int(host.sql("SHOW server_version_num")) >= 180000:
         context = context._replace(scope=BLOCK)  # see docs/limits.md
     left_out = TRIPS_THE_SERVER.get(name, []) if host.sql("SHOW debug_assertions") == "on" else []
-    if failed := failures(context, {row: CALLS[row] for row in CALLS if row not in left_out}):
+    table = {row: CALLS[row] for row in CALLS if row not in left_out}
+    if failed := failures(context, table, cell=cell):
         pytest.fail(failed, pytrace=False)
 
 
-@pytest.mark.every_major
-@pytest.mark.with_asserts
+@WITH_ASSERTIONS
+@LOGICAL
+@pytest.mark.parametrize("name", CONTEXTS)
+def test_every_call_briefly(host, failures, name):
+    check_context(host, failures, name, pg_cell.BriefCell)
+
+
+@pytest.mark.parametrize("host, name", [
+    *(pytest.param("logical", name,
+                   marks=[WITH_ASSERTIONS] + [pytest.mark.long] * (name != "block"))
+      for name in CONTEXTS),
+    *(pytest.param("replica", name, marks=pytest.mark.long) for name in CONTEXTS)],
+    indirect=["host"], scope="module")
+def test_every_call(host, failures, name):
+    """The repetitions find leaks. The gate has them in a block here, and in a loop above."""
+    check_context(host, failures, name, pg_cell.PgCell)
+
+
+@pytest.mark.every_build
 @LOGICAL
 @pytest.mark.parametrize("name", [
     pytest.param(name, marks=() if name == "procedure" else pytest.mark.long)
@@ -67,7 +79,7 @@ def test_every_call_in_a_new_session(failures, name):
         pytest.fail(failed, pytrace=False)
 
 
-@pytest.mark.asserts
+@WITH_ASSERTIONS
 @LOGICAL
 def test_the_doctor_in_each_repetition(failures):
     assert failures(CONTEXTS["loop"], {"doctor": calls.DOCTOR}) == ""

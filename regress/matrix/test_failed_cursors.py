@@ -102,14 +102,15 @@ def run_on_extension():
         return run(host, USER, calls.table_of(calls.EXTENSION))
 
 
-@pytest.mark.asserts
+@pytest.mark.needs_server("asserts")
 def test_the_extension_passes_the_servers_assertions():
     """The SQL edition cannot: the server fails one of its own when any deferred trigger fires on a
     table whose lock a cursor has lost."""
     assert run_on_extension()[1] == []
 
 
-@pytest.mark.every_major
+@pytest.mark.sql_edition
+@pytest.mark.every_build
 def test_a_failed_cursor_changes_nothing_for_other_sessions():
     extension, failed = run_on_extension()
     with SqlServer(conf=SETTINGS) as host:

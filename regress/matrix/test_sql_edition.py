@@ -10,8 +10,9 @@ from matrix import pg_contexts
 from matrix import pg_jobs
 from matrix.calls import ANYWHERE, BLOCK, ROW
 from matrix.pg_cell import SCHEMA, SETTINGS
-from pgserver import DATABASE, USER
+from pgserver import USER
 from sql_edition import APP, INSTALLER, LACKED, SqlServer
+from templates import renew_database
 
 VERSION, LIBRARIES = subprocess.check_output(
     [SqlServer().pg_config, "--version", "--pkglibdir"], text=True).splitlines()
@@ -41,7 +42,6 @@ DIFFERENCES = {
 CONTEXTS = {
     **pg_contexts.CONTEXTS,
     "procedure": pg_contexts.CONTEXTS["procedure"]._replace(keeps=1000 if MAJOR < 17 else 2000)}
-SLOW = "autocommit", "procedure", "exception_handler", "block"
 
 
 def adapted(name, call):
@@ -81,13 +81,17 @@ def run_in_new_database(host):
     host.sql_as(INSTALLER, SCHEMA)
     host.sql(HELPERS)
     yield run
-    host.sql(f"DROP DATABASE {DATABASE} WITH (FORCE)", database="postgres")
-    host.create_database()
+    renew_database(host)
 
 
-@pytest.mark.parametrize("name", [
-    pytest.param(name, marks=pytest.mark.slow if name in SLOW else pytest.mark.long)
-    for name in CONTEXTS])
+@pytest.mark.parametrize("name", CONTEXTS)
+def test_every_call_briefly(failures, name):
+    if failed := failures(CONTEXTS[name], CALLS, cell=pg_cell.BriefCell):
+        pytest.fail(failed, pytrace=False)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", CONTEXTS)
 def test_every_call(failures, name):
     if failed := failures(CONTEXTS[name], CALLS):
         pytest.fail(failed, pytrace=False)
@@ -102,7 +106,7 @@ def test_every_call_in_a_new_session(failures, name):
 
 @pytest.mark.skipif(not HAS_CRON, reason="the server of PG_CONFIG has no pg_cron")
 @pytest.mark.parametrize("name", [
-    pytest.param(name, marks=pytest.mark.slow if name == "loop" else pytest.mark.long)
+    pytest.param(name, marks=() if name == "loop" else pytest.mark.long)
     for name in pg_jobs.CONTEXTS])
 def test_from_a_worker(failures, name):
     if failed := failures(CONTEXTS[name], CALLS, from_workers=True):

@@ -41,12 +41,12 @@ def run_in_new_files(path):
     return functools.partial(sqlite_cell.failures, path)
 
 
-def in_its_group(name, journal):
-    group = "long" if journal != "wal" or name in LONG else "slow"
-    return pytest.param(name, journal, marks=getattr(pytest.mark, group))
+def marked(name, journal):
+    is_long = journal != "wal" or name in LONG
+    return pytest.param(name, journal, marks=pytest.mark.long if is_long else ())
 
 
-@pytest.mark.parametrize("name, journal", [in_its_group(name, journal)
+@pytest.mark.parametrize("name, journal", [marked(name, journal)
                                            for journal in ("wal", "delete") for name in CONTEXTS])
 def test_every_call(failures, name):
     if failed := failures(CONTEXTS[name], ON_SQLITE):

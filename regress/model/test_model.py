@@ -7,8 +7,6 @@ from pathlib import Path
 import pytest
 from pgserver import TOP
 
-pytestmark = pytest.mark.model
-
 TEXT = Path(__file__).with_name("fence.pml").read_text()
 
 # Without the rule, spin must find a violation of the property.
@@ -57,10 +55,11 @@ def names(kind):
     return set(re.findall(r"\w+", re.sub("//.*", "", body)))
 
 
+@pytest.mark.long("model")
 @needs_spin
 @pytest.mark.parametrize("bounds", [
     "-DALL_CALLS=false", "-DEPOCHS=1", "-DPROMOTIONS=0 -DEPOCHS=3",
-    pytest.param("", marks=pytest.mark.long, id="whole")])
+    pytest.param("", id="whole")])
 def test_every_property_holds_in_every_state(tmp_path, bounds):
     """The whole model has three times as many states as its first part."""
     report = search(tmp_path, bounds.split(), ["-O1"])
@@ -70,6 +69,7 @@ def test_every_property_holds_in_every_state(tmp_path, bounds):
     assert not re.search("too small|not completed|MEMLIM|out of memory", report)
 
 
+@pytest.mark.long("model")
 @needs_spin
 def test_every_statement_is_reachable(tmp_path):
     """spin misses a dead statement in a d_step, and in one that it has merged unless -o3 is given.
@@ -79,6 +79,7 @@ def test_every_statement_is_reachable(tmp_path):
     assert set(re.findall(r'state \d+, "(.*)"', report)) == {"-end-", "me = 98"}
 
 
+@pytest.mark.long("model")
 @needs_spin
 @pytest.mark.parametrize("rule, violated", COUNTEREXAMPLES)
 def test_a_rule_is_needed(rule, violated, tmp_path):

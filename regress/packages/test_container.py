@@ -9,7 +9,7 @@ from commands import make_variable, run, succeed
 from packages.installers import tool
 from pgserver import TOP
 
-pytestmark = pytest.mark.packages
+pytestmark = pytest.mark.long("packages")
 
 SUPERSEDED = """
     CREATE EXTENSION fence;

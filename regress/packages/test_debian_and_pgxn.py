@@ -8,7 +8,7 @@ import pytest
 from packages.installers import AS_ROOT, HERE, PG_CONFIG, VERSION, run
 from pgserver import TOP
 
-pytestmark = pytest.mark.packages
+pytestmark = pytest.mark.long("packages")
 
 
 def test_lintian_has_no_error_or_warning(packages):

@@ -4,7 +4,7 @@ import zipfile
 import pytest
 from packages.installers import VERSION
 
-pytestmark = pytest.mark.packages
+pytestmark = pytest.mark.long("packages")
 
 
 @pytest.mark.parametrize("artifact, name", [("fence-core", "fencedb/Fence"),

@@ -16,7 +16,7 @@ from packages.installers import TARBALL, VERSION, WHEEL, Npm, Pip, run
 from pgserver import TOP
 from program import LONGEST, wait_until
 
-pytestmark = pytest.mark.packages
+pytestmark = pytest.mark.long("packages")
 
 NOTICE = "compiling the SQLite extension"
 

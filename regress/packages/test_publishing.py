@@ -12,7 +12,7 @@ from go_programs import DEBIANS_GO
 from packages.installers import TARBALL, VERSION, run, tool
 from pgserver import TOP
 
-pytestmark = pytest.mark.packages
+pytestmark = pytest.mark.long("packages")
 
 ADDRESS = "https://example.org/Trial/fence"
 MAINTAINER = "L'équipe Fence <trial@example.org>"

@@ -15,7 +15,7 @@ from pghost import free_port
 from program import LONGEST, wait_until
 from sql_edition import APP, INSTALLER, SqlServer
 
-pytestmark = [pytest.mark.packages, AS_ROOT]
+pytestmark = [pytest.mark.long("packages"), AS_ROOT]
 
 COMMAND = f"fence-{VERSION}-linux-{platform.machine()}"
 

@@ -4,6 +4,7 @@ import re
 from pathlib import Path
 
 import pytest
+from clusters import INITDB
 from commands import BUILD, run, succeed
 from pgserver import Server
 
@@ -13,7 +14,7 @@ pytestmark = pytest.mark.expects_in_log(
     "wal_level.* is insufficient")
 
 HERE = Path(__file__).parent
-INITDB = Server.initdb  # the clusters that conftest.py copies belong to postgres
+NEW_INSTALLATION = True
 INSTALLCHECK = ["make", "-s", f"BUILD={BUILD}", "installcheck"]
 
 
@@ -31,15 +32,14 @@ def results(request, server, tmp_path_factory):
 
 
 def case(path):
-    """A spec names its group in a line `# group: NAME`, which isolationtester does not print."""
-    groups = re.findall(r"^# group: (\w+)$", path.read_text(), re.MULTILINE)
+    """A spec has its marks in a line `# marks: NAME…`, which isolationtester does not print."""
+    lines = re.findall(r"^# marks: (.+)$", path.read_text(), re.MULTILINE)
+    marks = ["quick"] if path.suffix == ".sql" else " ".join(lines).split()
     return pytest.param(path, id=f"{path.parent.name}/{path.stem}",
-                        marks=[getattr(pytest.mark, group) for group in groups])
+                        marks=[getattr(pytest.mark, name) for name in marks])
 
 
-@pytest.mark.quick
-@pytest.mark.every_major
-@pytest.mark.with_asserts
+@pytest.mark.every_build
 @pytest.mark.parametrize("path", [case(path) for pattern in ("sql/*.sql", "specs/*")
                                   for path in sorted(HERE.glob(pattern))])
 def test_output_is_as_expected(path, results):
@@ -51,7 +51,7 @@ def test_output_is_as_expected(path, results):
 
 def test_it_passes_with_the_settings_of_a_new_cluster_and_any_superuser(tmp_path, monkeypatch):
     monkeypatch.setattr("pgserver.USER", "somebody")
-    monkeypatch.setattr(Server, "initdb", INITDB)
+    monkeypatch.setattr(Server, "initdb", INITDB)  # The copied clusters belong to postgres.
     with Server(conf={"max_prepared_transactions": 0}) as server:
         succeed(*INSTALLCHECK, "ISOLATION=late_commit",
                 f"EXTRA_REGRESS_OPTS=--outputdir={tmp_path}", env=server.environment())

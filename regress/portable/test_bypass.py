@@ -6,7 +6,7 @@ import pytest
 from protected import write
 from scene import Background, owner, wait_until
 
-pytestmark = [pytest.mark.quick, pytest.mark.every_major]
+pytestmark = pytest.mark.quick
 
 EDITION = "sql"
 ASSERT = "SELECT fence.fence_assert({owner})"

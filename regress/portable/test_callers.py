@@ -3,8 +3,6 @@ privileges is in pg/admin/test_borrowed_privileges.py."""
 import pytest
 from replica import Replica
 
-pytestmark = pytest.mark.every_major
-
 EDITION = "sql"
 READ = "PERFORM fence.oplog_read('n', {key}), fence.oplog_keys('n')"
 APPEND = "PERFORM fence.fenced_append({owner}, 2, 'p')"

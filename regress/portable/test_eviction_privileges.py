@@ -65,7 +65,6 @@ def test_the_grant_is_only_for_several_login_roles_and_runs_as_written(scene, sq
         sql_server.sql(f"DROP ROLE web; REVOKE {EVICTS} FROM installer")
 
 
-@pytest.mark.every_major
 def test_the_doctor_counts_only_writers_of_one_namespace_and_its_repair_inherits():
     reported = "SELECT DISTINCT repair FROM fence.fence_doctor() WHERE problem ~ 'cannot evict'"
     with SqlServer() as server:

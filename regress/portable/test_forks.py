@@ -10,8 +10,6 @@ from release import A, B
 from scene import Background
 from sql_edition import APP, INSTALLER
 
-pytestmark = pytest.mark.every_major
-
 FIND_FORKS, = re.findall(r"```sql\n(SELECT [^`]* AS epochs[^`]*)```",
                          (TOP / "CHANGELOG.md").read_text(encoding="utf-8"))
 CLAIMS = f"oplog_metadata_upsert('orders', k, 2, '{B}')"

@@ -1,5 +1,6 @@
 """What only the SQL edition's fence_history can get wrong. conformance/lease has the rules."""
 import pytest
+import release
 from portable.sample import RELEASES, claim, new_database
 from release import A, B
 from scene import Background, wait_until
@@ -91,7 +92,7 @@ def test_a_later_restore_does_not_make_a_late_release_a_timely_one(database):
     assert database.rows(APP, ROWS) == [("k", 1, "expired", "a", "b")]
 
 
-@pytest.mark.parametrize("version", RELEASES)
+@pytest.mark.parametrize("version", release.marked(RELEASES))
 def test_an_acquire_that_waits_through_the_upgrade_writes_the_row(sql_server, version):
     with new_database(sql_server, version=version) as old:
         old.execute(APP, f"{claim('k', 1, A)}; SELECT fence_renew('orders', 'k', 1, '{A}', {HOUR})")

@@ -14,9 +14,7 @@ from scene import Background, wait_until
 from sql_edition import APP, GRANTS, INSTALLER, SqlServer
 
 each_release = pytest.mark.parametrize("version", RELEASES)
-# CI upgrades from the oldest release and the two newest. Of the others it restores the dump.
-UPGRADED = [pytest.param(one, marks=pytest.mark.long if one in RELEASES[1:-2] else ())
-            for one in RELEASES]
+NEW_INSTALLATION = True
 OPEN = """SELECT oid::regprocedure::text FROM pg_proc
     WHERE pronamespace::regnamespace::text LIKE 'fence%'
       AND has_function_privilege('public', oid, 'EXECUTE')
@@ -29,7 +27,7 @@ def empty(sql_server):
         yield database
 
 
-@pytest.fixture(params=UPGRADED)
+@pytest.fixture(params=release.marked(RELEASES))
 def old(sql_server, request):
     with new_database(sql_server, version=request.param) as database:
         database.version = request.param
@@ -79,7 +77,10 @@ def test_the_dump_of_a_release_restores_whole_and_is_fenced(empty, version, upgr
     assert_fenced(empty, 8, B)
 
 
-@pytest.mark.parametrize("user", [INSTALLER, SUPERUSER])
+@pytest.mark.parametrize("old, user", [
+    *((version, INSTALLER) for version in RELEASES),
+    *(pytest.param(*one.values, SUPERUSER, marks=one.marks) for one in release.marked(RELEASES))],
+    indirect=["old"])
 def test_an_upgraded_database_equals_a_new_one_and_its_owners_go_on(old, user):
     old.execute(INSTALLER, f"ALTER DEFAULT PRIVILEGES GRANT ALL ON FUNCTIONS TO {APP}")
     assert_unchanged(old, ["42501", f"connect as role {INSTALLER}"], APP)
@@ -183,7 +184,7 @@ def test_an_upgrade_keeps_what_users_have_made_and_granted(old):
 
 
 @pytest.mark.parametrize("level", ["read\\ committed", "serializable"])
-@pytest.mark.parametrize("version", [None, *UPGRADED])
+@pytest.mark.parametrize("version", release.marked([None, *RELEASES]))
 def test_of_two_at_once_the_second_waits_and_finds_it_done(sql_server, version, level):
     with new_database(sql_server, False, version) as database, database.connect(INSTALLER) as first:
         first.execute("BEGIN")

@@ -8,7 +8,7 @@ import pytest
 from release import A
 from sql_edition import APP, INSTALLER, LACKED, SqlServer
 
-pytestmark = [pytest.mark.quick, pytest.mark.every_major]
+pytestmark = pytest.mark.quick
 
 # PL/pgSQL cannot take VARIADIC "any", so fence_key has overloads. Settings are not parameters, and
 # linters leave out an extension's functions.

@@ -10,8 +10,6 @@ from copies import outcome
 from portable.sample import Database, new_database
 from sql_edition import APP, INSTALLER
 
-pytestmark = pytest.mark.every_major
-
 TABLE = """
     CREATE TABLE t(id int PRIMARY KEY, amount text, state text, note text);
     INSERT INTO t VALUES (1, '1000000000', 'run'), (2, '', 'run');
@@ -84,7 +82,7 @@ def test_an_upgrade_is_enough_for_a_table_that_0_4_0_has_protected(sql_server):
         assert after(database, f"{FIRST}; {REPLACE_STATE['swap']}", STEAL) == "ZF005"
 
 
-@pytest.mark.with_newest
+@pytest.mark.newest(also="debian")
 def test_a_django_migration_that_alters_three_fields(database):
     pytest.importorskip("django")
     database.execute(INSTALLER, FIRST)

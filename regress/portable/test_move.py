@@ -2,6 +2,7 @@
 import time
 
 import pytest
+import release
 from copies import outcome
 from portable.sample import (AUDITOR, RELEASES, SUPERUSER, Database, acquire, append, assert_fenced,
                              claim, new_database, writers_at_work)
@@ -12,7 +13,7 @@ from sql_edition import APP, INSTALLER, SqlServer
 
 EDITION = "SELECT fence_capabilities()->>'edition'"
 WAITING = "SELECT pid FROM pg_stat_activity WHERE query ~ '^DO .fence' AND wait_event = '{}'"
-each_version = pytest.mark.parametrize("old", [None, *RELEASES], indirect=True)
+each_version = pytest.mark.parametrize("old", release.marked([None, *RELEASES]), indirect=True)
 
 
 @pytest.fixture(scope="module")
@@ -68,7 +69,6 @@ def assert_refused(database, words, **how):
     return printed
 
 
-@pytest.mark.every_major
 @each_version
 def test_everything_is_kept_and_the_owners_go_on(old):
     with old.connect(APP) as db:
@@ -92,6 +92,7 @@ def test_everything_is_kept_and_the_owners_go_on(old):
     assert old.dump() == before
 
 
+@pytest.mark.long
 def test_the_history_is_kept_with_a_release_that_waits_for_its_successor(old):
     campaign = f"SELECT fence_campaign('orders', 'turns', '{A}', 100, '{{}}')"
     history = "SELECT seq, cause, label, next_label FROM fence_history WHERE key = 'turns'"
@@ -109,6 +110,7 @@ def test_the_history_is_kept_with_a_release_that_waits_for_its_successor(old):
     assert old.ask(APP, "SELECT current_setting('fence.history_rows')") == "5"
 
 
+@pytest.mark.long
 def test_what_was_changed_after_the_setup_is_kept(old):
     old.execute(SUPERUSER, "CREATE ROLE gone; SELECT fence_grant_writer('gone');"
                            "DROP OWNED BY gone; DROP ROLE gone")
@@ -140,6 +142,7 @@ def test_what_was_changed_after_the_setup_is_kept(old):
     assert old.ask("auditor", "SELECT count(*) FROM fence_grants") == 3
 
 
+@pytest.mark.long
 @pytest.mark.expects_in_log("not_asserted")
 def test_the_settings_of_protected_tables_are_kept(old):
     old.execute(INSTALLER, """
@@ -153,6 +156,7 @@ def test_the_settings_of_protected_tables_are_kept(old):
     assert [old.ask(APP, f"UPDATE job SET v = {v} RETURNING v") for v in (5, 6)] == [5, "ZF005"]
 
 
+@pytest.mark.long
 def test_rows_that_a_trim_or_delete_had_to_leave_do_not_return(old):
     with old.connect(SUPERUSER) as locker, old.connect(APP) as db:
         locker.execute("BEGIN; SELECT FROM fence_internal.entry FOR SHARE;"
@@ -168,6 +172,7 @@ def test_rows_that_a_trim_or_delete_had_to_leave_do_not_return(old):
     assert old.ask(APP, append("again", 6, A, 1)) == 1
 
 
+@pytest.mark.long
 def test_a_lease_keeps_what_is_left_of_it(old):
     old.execute(SUPERUSER, "UPDATE fence_internal.lease SET length_ms = 900")
     old.execute(APP, f"SELECT fence_renew('orders', 'o-1', 7, '{A}', 100)")
@@ -181,6 +186,7 @@ def test_a_lease_keeps_what_is_left_of_it(old):
     assert old.ask(APP, "SELECT try_fence_acquire('orders', 'leased', 0)")["owned"] is False
 
 
+@pytest.mark.long
 @pytest.mark.expects_in_log("wal_level.* is insufficient")
 def test_objects_of_users_are_named_and_not_dropped(old):
     objects = {
@@ -208,6 +214,7 @@ def test_objects_of_users_are_named_and_not_dropped(old):
     assert old.ask(SUPERUSER, "SELECT count(*) FROM public.report") == 8
 
 
+@pytest.mark.long
 @each_version
 def test_a_refusal_changes_nothing(old, server):
     assert_refused(old, ["42501", "superuser"], user=INSTALLER)
@@ -222,6 +229,7 @@ def test_a_refusal_changes_nothing(old, server):
         assert_refused(empty, ["ZF012", "does not have the SQL edition"])
 
 
+@pytest.mark.long
 def test_a_killed_move_changes_nothing(old, server):
     """It is held at its last step, when it has dropped the SQL edition."""
     old.execute(SUPERUSER, """
@@ -242,6 +250,7 @@ def test_a_killed_move_changes_nothing(old, server):
     assert_fenced(old)
 
 
+@pytest.mark.long
 @each_version
 def test_open_transactions_end_before_the_move(old, server):
     with old.connect(APP) as owner, old.connect(APP) as superseded, old.connect(APP) as waiter:
@@ -268,6 +277,7 @@ def test_open_transactions_end_before_the_move(old, server):
     assert old.ask(APP, append("o-1", 8, B, 13)) == 13
 
 
+@pytest.mark.long
 def test_an_old_snapshot_gives_no_superseded_write(old):
     with old.connect(APP) as db:
         db.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
@@ -277,6 +287,7 @@ def test_an_old_snapshot_gives_no_superseded_write(old):
         assert outcome(db, append("o-1", 7, A, 13)) == "ZF001"
 
 
+@pytest.mark.long
 @each_version
 def test_under_traffic_no_write_is_lost_or_late(old):
     with writers_at_work(old) as errors:
@@ -285,6 +296,7 @@ def test_under_traffic_no_write_is_lost_or_late(old):
     assert not {"ZF002", "ZF003", "ZF004", "ZF007", "ZF013"} & set(errors)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("options", [[], ["--no-owner", "--no-acl"]], ids=["same_roles", "bare"])
 def test_dump_at_the_provider_restore_adopt_move(sql_server, server, options, tmp_path):
     with new_database(sql_server) as managed, new_database(server, install=False) as own:
@@ -306,6 +318,7 @@ def test_dump_at_the_provider_restore_adopt_move(sql_server, server, options, tm
         assert own.ask(APP, claim("o-1", 8, B)) == 12
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("accepted", [False, True])
 def test_after_a_promotion(old, server, accepted):
     """Without fence_lineage_accept, the move is the first call on the promoted server."""
@@ -326,6 +339,7 @@ def test_after_a_promotion(old, server, accepted):
         standby.stop()
 
 
+@pytest.mark.long
 def test_a_server_that_tells_the_installer_less_than_the_superuser(server):
     with new_database(server, install=False) as database:
         database.execute(SUPERUSER, "REVOKE EXECUTE ON FUNCTION pg_control_system,"

@@ -4,14 +4,13 @@ from contextlib import contextmanager
 
 import psycopg
 import pytest
+import release
 from copies import REPLICATION, allow_for_an_earlier_minor, by_pg_upgrade, catch_up, subscribe
 from portable.sample import (AUDITOR, RELEASES, SUPERUSER, Database, acquire, append, assert_fenced,
                              claim, install_release, writers_at_work)
 from release import A, B
 from scene import wait_until
 from sql_edition import APP, INSTALLER, SqlServer
-
-pytestmark = pytest.mark.every_major
 
 # A published table needs a replica identity for UPDATE and DELETE.
 IDENTITIES = "".join(f"ALTER TABLE {table} REPLICA IDENTITY FULL;"
@@ -99,6 +98,7 @@ def test_a_cutover_loses_nothing_and_ends_the_publishers_writes(pair, prepare):
     assert new.rows(APP, "SELECT FROM oplog_read('orders', 'leased')") == []
 
 
+@pytest.mark.long
 def test_a_table_takes_the_publishers_rows_only_if_it_says_so(pair):
     old, new = pair
     migrate(old, new)
@@ -126,6 +126,7 @@ def test_a_table_takes_the_publishers_rows_only_if_it_says_so(pair):
     assert new.ask(APP, "SELECT v FROM job") == 2
 
 
+@pytest.mark.long
 def test_the_doctor_finds_a_grant_that_came_without_its_privileges(pair):
     old, new = pair
     new.psql(INSTALLER, new.server.script)
@@ -138,6 +139,7 @@ def test_the_doctor_finds_a_grant_that_came_without_its_privileges(pair):
     assert new.ask(APP, claim("leased", 9, B)) is None
 
 
+@pytest.mark.long
 def test_an_incomplete_subscriber_is_not_adopted(pair):
     old, new = pair
     copy_schema(old, new)
@@ -151,6 +153,7 @@ def test_an_incomplete_subscriber_is_not_adopted(pair):
         new.execute(SUPERUSER, "DROP SUBSCRIPTION s")
 
 
+@pytest.mark.long
 def test_a_subscriber_of_an_older_publisher_is_adopted_and_stays_closed():
     """One is upgraded before its adoption, and one after it."""
     triggers = "SELECT tgrelid::regclass::text FROM pg_trigger WHERE tgname = 'refuse_replicated'" \
@@ -182,12 +185,11 @@ def by_upgrade(old, new):
     by_pg_upgrade(old.server, new.server)
 
 
-@pytest.mark.majors
-@pytest.mark.parametrize("version", RELEASES)
+@pytest.mark.needs_server("pg18")
+@pytest.mark.parametrize("version", release.marked(RELEASES))
 @pytest.mark.parametrize("move", [by_upgrade, copy, by_subscription])
-@pytest.mark.sampled
 def test_an_upgraded_release_moves_to_a_later_major(version, move):
-    """`make check-majors` names the server of 15; PG_CONFIG is the later one."""
+    """suites.mk names the server of 15; PG_CONFIG is the later one."""
     with empty_database(pg_config=os.environ.get("FENCE_OLD_PG_CONFIG")) as old, \
             empty_database() as new:
         install_release(old, version).fill(version)

@@ -4,7 +4,6 @@ from app_scene import LEVELS
 from scene import Background, owner, wait_until
 
 EDITION = "sql"
-pytestmark = pytest.mark.every_major
 
 ASSERT = "SELECT fence.fence_assert({owner})"
 APPEND = "SELECT fence.fenced_append({owner}, 4, 'late')"

@@ -209,7 +209,7 @@ def test_a_declared_restore_ends_every_claim(sql_server):
         assert_fenced(database, 8, B)
 
 
-@pytest.mark.parametrize("version", [None, *RELEASES])
+@pytest.mark.parametrize("version", release.marked([None, *RELEASES]))
 def test_another_branch_of_neon_is_a_copy(version):
     with SqlServer(conf={"neon.timeline_id": "first"}) as server, \
             new_database(server, version=version) as database:

@@ -6,8 +6,6 @@ import pytest
 from scene import owner
 from sql_edition import APP, INSTALLER, SqlServer
 
-pytestmark = pytest.mark.every_major
-
 N = "'" + "n" * 250 + "'"  # a long namespace, so that few rows fill many pages
 MANY = 3000  # of each; every table then has more than 100 pages
 WARM_UP = 6  # the server keeps the plan that it makes at the sixth call

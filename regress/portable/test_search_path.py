@@ -1,5 +1,6 @@
 """fence_pin_search_path. conformance/test_conformance.py checks the results of pinned functions."""
 import pytest
+import release
 from copies import outcome
 from portable.sample import (RELEASES, SUPERUSER, assert_fenced, fence_objects, new_database,
                              writers_at_work)
@@ -23,7 +24,6 @@ def filled_database(sql_server):
         yield database.fill()
 
 
-@pytest.mark.every_major
 def test_it_pins_every_function_and_can_be_undone(database):
     usual, findings = fence_objects(database), database.findings()
     assert len(database.rows(SUPERUSER, REPORTED)) > 300
@@ -66,7 +66,7 @@ def test_it_is_for_the_installer_and_leaves_the_functions_of_users(database):
                                         " ORDER BY proname") == [(None,), (["search_path=public"],)]
 
 
-@pytest.mark.parametrize("version", RELEASES)
+@pytest.mark.parametrize("version", release.marked(RELEASES))
 def test_an_upgrade_keeps_them_pinned_and_pins_the_new_ones(sql_server, version):
     with new_database(sql_server, version=version) as old, new_database(sql_server) as new:
         old.execute(INSTALLER, f"{PIN_BY_HAND}; CREATE TABLE t AS SELECT 1 AS n;"

@@ -11,7 +11,7 @@ from release import A
 from scene import Background
 from sql_edition import APP, INSTALLER
 
-pytestmark = [pytest.mark.every_major, pytest.mark.expects_in_log("not_asserted")]
+pytestmark = pytest.mark.expects_in_log("not_asserted")
 
 KEYS = [*map(str, range(20)), "a/b/c", "a\\/b", "a\\/b/c"]
 # The rows have the keys 0 to 9.

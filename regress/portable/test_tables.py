@@ -8,8 +8,6 @@ from portable.sample import SUPERUSER, Database, claim
 from release import A
 from sql_edition import APP, INSTALLER
 
-pytestmark = pytest.mark.every_major
-
 UUID = "0a0a0a0a-0000-4000-8000-00000000000b"
 EVENTS = """
     CREATE TABLE t(region text NOT NULL, n integer NOT NULL, v int) PARTITION BY LIST (region);

@@ -177,14 +177,14 @@ def test_an_owner_is_replaced_while_it_is_frozen(place, tmp_path, stage):
         contest.check()
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 def test_without_the_check_of_the_lease_an_owner_is_displaced(make_place, tmp_path):
     with Contest(make_place("lease_holds"), tmp_path, LONG_LEASE_MS) as contest:
         contest.stop_at(contest.members[0], "between read and write")
         wait_until(contest.displaced)
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 def test_without_the_check_of_the_queue_shares_are_unequal(make_place, tmp_path):
     """Without the queue chance decides, and chance is sometimes fair."""
     def is_fair(number):
@@ -195,7 +195,7 @@ def test_without_the_check_of_the_queue_shares_are_unequal(make_place, tmp_path)
     assert not all(map(is_fair, range(20)))
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 @pytest.mark.parametrize("role, lease_ms", [(Acquirer, SHORT_LEASE_MS), (Mixer, LONG_LEASE_MS)])
 def test_without_the_check_of_ownership_an_update_is_lost(make_place, tmp_path, role, lease_ms):
     """After its lease has expired, or by undoing the correction of a deposer."""

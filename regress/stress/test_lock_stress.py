@@ -59,7 +59,7 @@ def test_no_update_is_lost(place, tmp_path):
         assert (crew.notes("unexpected"), crew.damage()) == ([], [])
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 def test_without_the_checks_an_update_is_lost(make_place, engine, tmp_path):
     """On PostgreSQL without the check at commit, nor the wait for those before, which hides most of it."""
     layers = variant.LOCK_CHECK if engine == "sqlite" else "commit_check,earlier_writers"

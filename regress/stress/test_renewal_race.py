@@ -145,7 +145,7 @@ def test_a_renewal_and_a_takeover_never_both_succeed(make_place, races):
 
 # Without the lock both sides may update the lease's row, and PostgreSQL refuses the second.
 @pytest.mark.expects_in_log("tuple concurrently updated", r"STATEMENT:  SELECT ")
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 @pytest.mark.parametrize("layer", ["renewal_locks", "awaits_renewer"])
 @NOT_ON_SQLITE
 def test_without_a_lock_a_race_goes_wrong(make_place, layer):

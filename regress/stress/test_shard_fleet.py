@@ -46,7 +46,7 @@ def test_work_in_flight_is_finished_exactly_once_and_all_serve_again(start_fleet
     assert sorted(last) == [0, 0, 1, 1, 2, 2, 3, 3]
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 def test_without_the_checks_units_are_finished_twice_and_new_keys_are_taken(start_fleet):
     fleet = start_fleet(variant.OWNERSHIP_CHECK)
     fleet.run_until_thawed()

@@ -9,8 +9,6 @@ from history import FALLING, PRESENT, TWO_HOLDERS
 from replica import Replica
 from stress.soak_world import Postgresql
 
-pytestmark = pytest.mark.long
-
 
 def soak(*arguments):
     done = subprocess.run([sys.executable, Path(__file__).with_name("soak.py"), "--seed=1", *arguments],
@@ -19,13 +17,14 @@ def soak(*arguments):
     return done.returncode, done.stdout
 
 
+@pytest.mark.long
 def test_every_fault_and_no_violation(engine):  # L60
     status, said = soak(engine)
     assert (status, said.splitlines()[-1]) == (0, "  no violation")
 
 
 # With tail_seal, SQLite refuses every call on a log after its first stale entry, and the soak is stuck.
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 @pytest.mark.parametrize("layers, violation", [(f"{variant.OWNERSHIP_CHECK},tail_seal", FALLING),
                                                (variant.LOCK_CHECK, TWO_HOLDERS)])
 def test_without_the_check_a_violation_within_a_minute(engine, layers, violation):  # L60
@@ -34,12 +33,12 @@ def test_without_the_check_a_violation_within_a_minute(engine, layers, violation
     assert status == 1 and any(f"violation: {kind}" in said for kind in (violation, PRESENT))
 
 
+@pytest.mark.long
 def test_kind_that_has_not_come_is_a_failure():
     status, said = soak("sqlite", "--minutes=0.001")
     assert status == 1 and "no fault of the kind" in said
 
 
-@pytest.mark.slow
 @pytest.mark.expects_in_log("canceling (the )?wait for synchronous replication")
 def test_failover_while_the_old_primary_still_answers():  # pain 35
     with Postgresql(variant.built(""), isolated=False) as world:

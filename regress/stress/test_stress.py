@@ -83,11 +83,12 @@ def assert_no_01z01(server):
 
 
 def routes(usual, on_other_majors):
-    """CI has time for one short run on each major. The group `long` has both routes on all."""
+    """The gate has one short run on each major, and `make check-all` both routes on all."""
     return pytest.mark.parametrize("engine, route, seconds", [
         ("sql", usual, SECONDS),
-        pytest.param("sql", on_other_majors, 8, marks=pytest.mark.majors),
-        *(pytest.param("sql", route, 2 * SECONDS, marks=[pytest.mark.long, pytest.mark.every_major])
+        pytest.param("sql", on_other_majors, 8, marks=pytest.mark.needs_server("pg18")),
+        *(pytest.param("sql", route, 2 * SECONDS,
+                       marks=[pytest.mark.long, pytest.mark.every_build, pytest.mark.sql_edition])
           for route in (usual, on_other_majors))], ids=[
               usual, on_other_majors, f"{usual}-long", f"{on_other_majors}-long"])
 
@@ -212,7 +213,7 @@ def test_sweeps_beside_live_owners(stress):
     assert_sound(stress(SWEEPS), SECONDS / 2, ZF001=0, **dict.fromkeys(STANDINGS, 2))
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 @NOT_ON_SQLITE
 @pytest.mark.parametrize("layer, violation", [
     ("sweep_lease_age", "swept in use"), ("sweep_unused", "swept in use"),
@@ -221,14 +222,14 @@ def test_without_a_check_a_sweep_goes_wrong(stress, layer, violation):
     assert_finds(stress(SWEEPS, without=layer), violation)
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 @ON_SQLITE
 def test_without_the_check_an_append_is_late_on_sqlite(stress):
     # A claim may meet the entry first, and find that it does not fit the record's checksum.
     assert_finds(stress(APPENDS, without=variant.OWNERSHIP_CHECK), "late write", "unexpected ZF020")
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 @ON_POSTGRESQL
 @pytest.mark.parametrize("layer", ["commit_check", "bare_check"])
 def test_without_a_check_an_append_is_late(stress, layer):
@@ -236,13 +237,13 @@ def test_without_a_check_an_append_is_late(stress, layer):
     assert_finds(stress(APPENDS, without=layer), "late write", "wrong tail")
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 @ON_POSTGRESQL
 def test_without_the_check_at_commit_an_edit_is_late(stress):
     assert_finds(stress(EDITS, without="commit_check"), "late write")
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 @evicts
 @pytest.mark.parametrize("engine, layer", [(engine, layer) for engine, layers in {
     "postgresql": ["claim_rechecks", "claim_restores", "gate_probe", "takeover_snapshot"],
@@ -253,7 +254,7 @@ def test_without_a_check_a_claim_inside_a_transaction_misses_a_write(stress, lay
                  "late write", "stale read", "wrong tail", "lost write")
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 def test_two_builds_in_one_process_stay_apart():
     unchecked = variant.build_unchecked()
     writer = log_file.new_writer()

@@ -88,19 +88,22 @@ def label(case):
     return f"{case.kind}-{case.name}" if case.name else case.kind
 
 
-def each(cases, group=pytest.mark.long, sql=()):
-    """Runs a test for each case, and on the SQL edition for each of `sql`. The first of each kind is in this
-    group, and the others are long."""
+def each(cases, in_gate=False, sql=()):
+    """Runs a test for each case, and on the SQL edition for each of `sql`. All are long, but for the first
+    of each kind with `in_gate`."""
     runs = [*(("extension", case) for case in cases), *(("sql", case) for case in sql)]
     first = {(edition, case.kind): case for edition, case in reversed(runs)}
+
+    def marks_of(edition, case):
+        marks = [] if in_gate and case is first[edition, case.kind] else [pytest.mark.long]
+        return marks + [pytest.mark.sql_edition] * (edition == "sql")
 
     def decorate(test):
         test.kinds = set(first)
         return pytest.mark.parametrize("edition, case", [
             pytest.param(edition, case, id=f"{edition}-{label(case)}",
-                         marks=group if case is first[edition, case.kind] else pytest.mark.long)
-            for edition, case in runs], indirect=["edition"], scope="module")(
-                pytest.mark.sampled(test))
+                         marks=marks_of(edition, case))
+            for edition, case in runs], indirect=["edition"], scope="module")(test)
     return decorate
 
 

@@ -3,7 +3,7 @@
 core/, sqlite/ and client/ have one program each, in $BUILD/regress. The selected cases of a file
 run in one process, under the command in $GTEST_UNDER if that is set.
 
-A line `// group: NAME…` marks the TEST on the next line, or the file if an #include follows.
+A line `// marks: NAME…` marks the TEST on the next line, or the file if an #include follows.
 """
 import contextlib
 import functools
@@ -21,7 +21,7 @@ from pgserver import TOP, Server
 
 SUITES = ("core", "sqlite", "client")
 Cases = dict[str, dict[str, Any]]  # "Suite.name": what GoogleTest reports about the case
-GROUP = re.compile(r"^// group: ([\w ]+)\n(?:#include|TEST\w*\((\w+),\s+(\w+)\))", re.MULTILINE)
+MARKS = re.compile(r"^// marks: ([\w ]+)\n(?:#include|TEST\w*\((\w+),\s+(\w+)\))", re.MULTILINE)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -74,15 +74,15 @@ class Source(pytest.File):
                  if TOP / case["file"] == self.path]
         assert names, f"{self.program} has no test of {self.path.name}; run `make all-built`"
         text = self.path.read_text()
-        groups = {f"{suite}.{test}" if test else "file": group
-                  for group, suite, test in GROUP.findall(text)}
-        assert len(groups) == text.count("// group:"), f"{self.path.name} has a stray `// group:`"
+        marks = {f"{suite}.{test}" if test else "file": words
+                 for words, suite, test in MARKS.findall(text)}
+        assert len(marks) == text.count("// marks:"), f"{self.path.name} has a stray `// marks:`"
         for name in names:
             case = Case.from_parent(self, name=name)
             case.add_marker("gtest")
             # With parameters, a name is Prefix/Suite.test/parameter.
             declared = next(part for part in name.split("/") if "." in part)
-            for mark in groups.get(declared, groups.get("file", "")).split():
+            for mark in *marks.get("file", "").split(), *marks.get(declared, "").split():
                 case.add_marker(mark)
             yield case
 

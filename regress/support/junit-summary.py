@@ -62,7 +62,7 @@ def write_times(folder, times):
     rows = sorted(((sum(cases), len(cases), *names) for names, cases in times.items()), reverse=True)
     pathlib.Path(folder).mkdir(parents=True, exist_ok=True)
     pathlib.Path(folder, "times.tsv").write_text(
-        "seconds\ttests\ttarget\tfile\n" + "".join("%.1f\t%d\t%s\t%s\n" % row for row in rows))
+        "seconds\ttests\tpart\tfile\n" + "".join("%.1f\t%d\t%s\t%s\n" % row for row in rows))
 
 
 def print_slowest(times):
@@ -72,6 +72,15 @@ def print_slowest(times):
         seconds[name] += sum(cases)
     print(f"the {SLOWEST} slowest files:", *(f"{time:7.0f} s  {name}" for name, time in seconds.most_common(SLOWEST)),
           sep="\n", end="\n\n")
+
+
+def print_costs(folder, names):
+    """From the seconds that run-checks has noted: elapsed, in user mode, and in the kernel."""
+    print(f"{'part':16} {'minutes':>8} {'CPU-minutes':>12}")
+    for name in names:
+        elapsed, *cpu = map(int, pathlib.Path(folder, name, "seconds").read_text().split()[-3:])
+        print(f"{name:16} {elapsed / 60:8.1f} {sum(cpu) / 60:12.1f}")
+    print()
 
 
 def main(folder, names):
@@ -86,6 +95,7 @@ def main(folder, names):
             for name, result, reason in cases:
                 if result == shown:
                     print(f"{shown}: {stem}: {name}: {reason}"[:WIDTH])
+    print_costs(folder, names)
     for stem, cases in suites.items():
         if not cases:
             continue  # what is wrong with it stands in another file

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any, Iterable
 
 import psycopg
+import pytest
 from pgserver import TOP, Server
 from sql_edition import INSTALLER, SqlServer
 
@@ -51,6 +52,12 @@ LATER_QUERIES = [
     "SELECT relation, columns, inserts, mode FROM fence_protected_settings",
     "SELECT namespace, key, seq, cause, epoch, label, next_epoch FROM fence_history"
     " WHERE seq IS NOT NULL"]
+
+
+def marked(versions: Iterable[str | None]) -> list[Any]:
+    """The versions as a test's parameters, of which the releases before the last are long."""
+    return [pytest.param(one, marks=pytest.mark.long if one in VERSIONS[:-1] else ())
+            for one in versions]
 
 
 def answers(connection: Any, queries: Iterable[str]) -> dict[str, list[str]]:

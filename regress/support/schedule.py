@@ -6,7 +6,7 @@ import pytest
 from xdist.scheduler import LoadFileScheduling  # type: ignore[import]
 
 # Each would keep one worker busy long after the others have ended. Its tests share nothing costly.
-SHARED_OUT = ("matrix/test_extension.py", "portable/test_other_server.py")
+SHARED_OUT = ("matrix/test_extension.py", "matrix/test_sql_edition.py")
 
 
 def mostly_waits(path: Path) -> bool:

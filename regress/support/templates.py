@@ -5,17 +5,20 @@ import contextlib
 import uuid
 from typing import Iterator
 
-from pgserver import TOP, Server
+from pgserver import DATABASE, TOP, Server
 from sql_edition import GRANTS, INSTALLER, SqlServer
 
 TEMPLATES: dict[tuple[str, str], str] = {}  # by the server's folder and the SQL that installs
+# fence_test_reset accepts only a database that is named for tests.
+COPY = "test_copy"
 
 
 def unique(prefix: str) -> str:
     return f"{prefix}_{uuid.uuid4().hex[:12]}"
 
 
-def template(server: Server, installs: str) -> str:
+def template(server: Server, installs: str = "") -> str:
+    installs = installs or ("" if isinstance(server, SqlServer) else "CREATE EXTENSION fence")
     if (key := (str(server.folder), installs)) not in TEMPLATES:
         name = unique("template")
         if isinstance(server, SqlServer):
@@ -27,16 +30,34 @@ def template(server: Server, installs: str) -> str:
     return TEMPLATES[key]
 
 
+def copy_database(server: Server, original: str, name: str) -> None:
+    with server.connect(dbname="postgres") as db:
+        db.execute(f"CREATE DATABASE {name} TEMPLATE {original} STRATEGY file_copy"
+                   f" OWNER {INSTALLER if isinstance(server, SqlServer) else 'DEFAULT'}")
+
+
+def adopt_copy(server: Server) -> None:
+    """Makes the database COPY the server's database `fence`."""
+    server.sql("SELECT fence.fence_test_reset()", COPY)
+    server.sql(f"ALTER DATABASE {COPY} RENAME TO {DATABASE}", "postgres")
+
+
+def renew_database(server: Server, installs_anew: bool = False) -> None:
+    """Replaces the server's database `fence` by an empty one."""
+    server.sql(f"DROP DATABASE {DATABASE} WITH (FORCE)", "postgres")
+    if installs_anew:
+        server.create_database()
+    else:
+        copy_database(server, template(server), COPY)
+        adopt_copy(server)
+
+
 @contextlib.contextmanager
 def new_database(server: Server, installs: str = "") -> Iterator[str]:
     """Yields its name. `installs` replaces CREATE EXTENSION, or follows the edition's script."""
-    name, is_edition = unique("test"), isinstance(server, SqlServer)
+    name = unique("test")
     is_released = "VERSION" in installs  # the first releases have no fence_test_reset
-    original = "template1" if is_released else template(
-        server, installs or ("" if is_edition else "CREATE EXTENSION fence"))
-    with server.connect(dbname="postgres") as db:
-        db.execute(f"CREATE DATABASE {name} TEMPLATE {original} STRATEGY file_copy"
-                   f" OWNER {INSTALLER if is_edition else 'DEFAULT'}")
+    copy_database(server, "template1" if is_released else template(server, installs), name)
     try:
         with server.connect(dbname=name) as db:
             db.execute(installs if is_released else "SELECT fence.fence_test_reset()")

@@ -3,7 +3,7 @@ import pytest
 from commands import run, succeed
 from java_programs import installed
 
-pytestmark = pytest.mark.java
+pytestmark = pytest.mark.lint
 
 
 @pytest.fixture(autouse=True)

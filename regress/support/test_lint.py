@@ -8,6 +8,8 @@ import sources
 from commands import BUILD, make_variable, run, succeed
 from pgserver import TOP
 
+pytestmark = pytest.mark.lint
+
 # A folder may include itself and those before it. The last is the root of the tree.
 ORDER = ["hash", "base", "json", "call", "lock", "table", "engine", "state", "txn", "shard",
          "oplog", "delegation", "lease", "protect", "admin", "diagnose", "view", "."]
@@ -34,6 +36,7 @@ def may_include(path, header):
     return other_rank <= rank if tree == other_tree else other_tree == "core"
 
 
+@pytest.mark.quick
 def test_includes_point_one_way():
     include = re.compile(rf'^#include "((?:{"|".join(TREES)}|client|regress)/.*)"', re.M)
     backwards = {(path, header) for path in SOURCES
@@ -42,11 +45,13 @@ def test_includes_point_one_way():
     assert backwards == EXCEPTIONS
 
 
+@pytest.mark.quick
 def test_no_source_folder_has_more_than_40_files():
     [(folder, count)] = Counter(Path(path).parent for path in SOURCES).most_common(1)
     assert count <= 40, folder
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("tree", ["sql/pg", "sql/sqlite", "client/src", "regress/core",
                                   "regress/conformance", "regress/pg", "regress/sqlite"])
 def test_sql_and_tests_use_the_folder_names_of_the_sources(tree):
@@ -55,6 +60,7 @@ def test_sql_and_tests_use_the_folder_names_of_the_sources(tree):
     assert {path.name for path in (TOP / tree).iterdir() if path.is_dir()} - others <= set(ORDER)
 
 
+@pytest.mark.quick
 def test_a_test_imports_only_from_support_and_its_own_suite():
     suites = "|".join(path.name for path in (TOP / "regress").iterdir() if path.is_dir())
     imports = re.compile(rf"^(?:from|import) ((?:{suites})\b.*)", re.M)
@@ -64,27 +70,23 @@ def test_a_test_imports_only_from_support_and_its_own_suite():
                       or not name.startswith(path.split("/")[1])] == []
 
 
-def test_the_workflow_runs_every_part_of_check_all():
-    workflow = (TOP / ".github/workflows/ci.yml").read_text()
-    parts = [part.split() for part in re.findall(r'"(check[\w -]*)"', workflow)]
-    assert sorted(sum(parts[:3], [])) == sorted(make_variable("CI_TARGETS"))
-    assert sum(parts[3:], []) == make_variable("PARTS_AFTER_CI")
-
-
-def test_a_target_that_runs_tests_makes_the_ordinary_build():
-    """The shared code falls back on it whatever $BUILD is, and in CI an earlier target hides that
-    it is missing. The exceptions build all that their few tests use, or run other targets."""
-    exceptions = {"tidy", "long-tidy", "model", "fuzz", "platforms", "packages", "all", "fresh"}
+@pytest.mark.quick
+def test_each_part_of_the_tests_makes_the_ordinary_build():
+    """The shared code falls back on it whatever $BUILD is, and in CI an earlier part hides that
+    it is missing. The exceptions build all that their few tests use."""
+    exceptions = {"tidy", "long-tidy", "model", "fuzz", "platforms", "packages"}
     rules = succeed("make", "--print-data-base", "--dry-run", "help")
-    targets = set(re.findall(r"^check-([\w-]+):", rules, re.M))
-    assert targets - set(re.findall(r"^check-([\w-]+): (?:all-)?built$", rules, re.M)) == exceptions
+    building = re.findall(r"^part-([\w-]+): (?:all-)?built\b", rules, re.M)
+    assert set(make_variable("PARTS")) - set(building) == exceptions
 
 
+@pytest.mark.quick
 def test_make_help_fits_one_screen():
     lines = succeed("make", "-s", "help").splitlines()
     assert 10 < len(lines) <= 23 and max(map(len, lines)) <= 80
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("path", ["package.json", "client/python/fencedb/__init__.py",
                                   "pg_ext/fence.control", "docs/guide/spring.md",
                                   "client/java/pom.xml", "client/java/core/pom.xml",
@@ -96,6 +98,7 @@ def test_every_copy_of_the_version_is_that_of_the_makefile(path):
     assert copies == make_variable("VERSION")
 
 
+@pytest.mark.quick
 def test_released_files_are_unchanged():
     succeed("sha256sum", "--check", "--quiet", "migrations/released.sha256")
     listed = set((TOP / "migrations/released.sha256").read_text().split())
@@ -109,32 +112,32 @@ def test_released_files_are_unchanged():
     assert {path for path in found if any(map(path.match, patterns))} == frozen
 
 
-@pytest.mark.slow
 def test_format():
     succeed("clang-format", "--dry-run", "-Werror", *sources.files(".cc", ".h"))
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("kind", ["python", "shell", "text"])
 def test_text(kind):
     succeed("regress/support/check-text", kind)
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("engine", ["sqlite", "pg"])
 def test_symbols(engine):
     succeed("regress/support/check-symbols", engine, f"{BUILD}/{engine}")
 
 
+@pytest.mark.quick
 def test_every_exempt_file_exists():
     """Otherwise a new file could take its name, and its exemption."""
     assert sources.released() - set(sources.files(".py", ".cc", ".h")) == set()
 
 
-@pytest.mark.slow
 def test_new_python_passes_flake8():
     succeed(*FLAKE8, *sources.new(".py"))
 
 
-@pytest.mark.slow
 def test_new_python_source_passes_mypy():
     def is_source(path):
         shared = path.startswith("regress/support/") and not Path(path).name.startswith("test_")
@@ -143,7 +146,6 @@ def test_new_python_source_passes_mypy():
     succeed(*MYPY, *filter(is_source, sources.new(".py")))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("tool, code", [(FLAKE8, "F401"), (MYPY, "no-untyped-def")],
                          ids=["flake8", "mypy"])
 def test_the_linter_finds_a_fault(tool, code, tmp_path):

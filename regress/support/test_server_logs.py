@@ -2,14 +2,11 @@
 import re
 import sys
 
-import pytest
 from commands import run
 
 TESTS = '''
 import pytest
 from pgserver import Server
-
-pytestmark = pytest.mark.slow
 
 @pytest.fixture(scope="module")
 def server():
@@ -39,7 +36,6 @@ def test_server_that_is_gone():
 '''
 
 
-@pytest.mark.slow
 def test_an_unexpected_line_fails_the_test_that_caused_it(tmp_path):
     (tmp_path / "test_probe.py").write_text(TESTS)
     _, printed = run(sys.executable, "-m", "pytest", "-q", "-rf", "-p", "no:cacheprovider",

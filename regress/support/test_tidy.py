@@ -2,14 +2,13 @@
 import tempfile
 from pathlib import Path
 
-import changes
 import pytest
 import sources
 import tidy
 from commands import BUILD, make_variable, succeed
 from pgserver import TOP
 
-pytestmark = pytest.mark.tidy
+pytestmark = pytest.mark.lint
 
 TIDY = "regress/support/run-tidy"
 ANALYSIS = "-*,clang-analyzer-*,-clang-analyzer-optin.performance.*"
@@ -17,45 +16,34 @@ EACH_TREE = pytest.mark.parametrize("tree, flags", [
     ("core/", "TIDY_FLAGS"), ("sqlite_ext/", "TIDY_FLAGS"), ("pg_ext/", "TIDY_FLAGS_PG")])
 
 
-@pytest.fixture(name="due", scope="module")
-def files_to_check(pytestconfig):
-    """With --cuts, only those in which the last release cannot have had the same findings."""
-    every = set(sources.files(".cc", ".h"))
-    changed = changes.changed_files() if pytestconfig.getoption("cuts") else None
-    if (changed is None or any(path.endswith(".clang-tidy") for path in changed)
-            or changes.changed_variables("TIDY_FLAGS", "TIDY_FLAGS_PG")):
-        return every
-    return every & changes.with_includers(changed, every)
-
-
-def units(folder, among):
-    return sorted(path for path in among if path.startswith(folder) and path.endswith(".cc"))
+def units(folder):
+    return [path for path in sources.files(".cc") if path.startswith(folder)]
 
 
 @EACH_TREE
-def test_extension(tree, flags, due):
-    tidy.check(units(tree, due), ["--checks=-clang-analyzer-*"], make_variable(flags))
+def test_extension(tree, flags):
+    tidy.check(units(tree), ["--checks=-clang-analyzer-*"], make_variable(flags))
 
 
 @pytest.mark.long
 @EACH_TREE
 def test_paths(tree, flags):
     """The analysis does not enter an included file, so each file needs its own run."""
-    succeed(TIDY, ANALYSIS, *units(tree, sources.files(".cc")), "--", *make_variable(flags))
+    succeed(TIDY, ANALYSIS, *units(tree), "--", *make_variable(flags))
 
 
-def test_client(due):
+def test_client():
     """As one file, which leaves out the analysis of paths: through the standard library that takes
     ten minutes."""
     whole = TOP / BUILD / "client.cc"
-    whole.write_text("".join(f'#include "{path}"  // NOLINT\n' for path in units("client/", due)))
+    whole.write_text("".join(f'#include "{path}"  // NOLINT\n' for path in units("client/")))
     succeed(TIDY, "", whole, "--", *make_variable("TIDY_FLAGS"))
 
 
-def test_new_code_elsewhere(due):
+def test_new_code_elsewhere():
     """Without the test helpers that it includes, which may be exempt."""
     product = ("core/", "pg_ext/", "sqlite_ext/", "client/")
-    paths = sorted(path for path in due - sources.released() if not path.startswith(product))
+    paths = [path for path in sources.new(".cc", ".h") if not path.startswith(product)]
     tests = [path for path in paths if path.startswith("regress/") and path.endswith("_test.cc")]
     flags = ["-xc++", *make_variable("TIDY_FLAGS")]
     tidy.check(tests, ["--config-file=regress/.clang-tidy", f"--header-filter={'|'.join(tests)}"],

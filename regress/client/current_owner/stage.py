@@ -46,17 +46,15 @@ def waits_for_a_lease(steps):
                for step in steps)
 
 
-def combinations(groups):
-    """Each case with each name in the groups, on one edition. Within a group, the names take turns
-    to run in CI. A case that waits for a lease runs only in its turn."""
-    for row, (case, steps) in enumerate(CASES.items()):
+def combinations(groups, in_gate):
+    """Each case with each name in the groups, on one edition. It is long for the other names than
+    those `in_gate`."""
+    for row, case in enumerate(CASES):
         for column, names in enumerate(groups):
             for at, name in enumerate(names):
                 engine = ("postgresql", "sql")[(row // len(names) + column + at) % 2]
-                if at == row % len(names):
-                    yield case, name, engine
-                elif not waits_for_a_lease(steps):
-                    yield pytest.param(case, name, engine, marks=pytest.mark.repeats)
+                yield pytest.param(case, name, engine,
+                                   marks=() if name in in_gate else pytest.mark.long)
 
 
 class Players:

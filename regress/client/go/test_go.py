@@ -21,6 +21,7 @@ NUMBERS = itertools.count()
 WARNS = pytest.mark.expects_in_log("there is no transaction in progress|fence terminated process")
 
 
+@pytest.mark.lint
 def test_gofmt_and_vet():
     shared = (f"./regress/client/go/{name}" for name in ("actor", "api", "drivers", "pgx/_debian"))
     go("vet", "fencedb", *shared, "./bench/go_append", "./bench/trips/go", "./bench/recovery/go",
@@ -28,6 +29,7 @@ def test_gofmt_and_vet():
     assert succeed(DEBIANS_GO / "gofmt", "-l", *sources.files(".go")) == ""
 
 
+@pytest.mark.lint
 def test_the_newest_vet():
     newest_go("vet", "fencedb", "./...")
 

@@ -141,6 +141,7 @@ def test_another_driver_is_told_of_the_supported_ones(tmp_path, runtime, driver,
     assert output.count("SetupError: fencedb supports the drivers pg and better-sqlite3") == 3
 
 
+@pytest.mark.lint
 def test_types(tmp_path):
     link_modules(tmp_path)
     package = [path for path in sources.files(".js") if path.startswith("client/node/")]
@@ -151,6 +152,7 @@ def test_types(tmp_path):
             shutil.copy(HERE / "postgres_js.mts", tmp_path))
 
 
+@pytest.mark.lint
 def test_eslint():
     assert node(MODULES / ".bin/eslint", "--config", HERE / "eslint.config.js", "--max-warnings=0",
                 *sources.files(".js", ".mjs")) == (0, "")

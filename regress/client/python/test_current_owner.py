@@ -11,7 +11,7 @@ from client.python.either import connector, do, fencedb, in_loop, inside
 from client.python.hooked import DJANGO, ENGINES, HOOKED, POOLS
 from places import ON_POSTGRESQL
 
-pytestmark = [pytest.mark.newest, pytest.mark.with_oldest, EXPECTED_IN_LOG]
+pytestmark = [pytest.mark.newest(also="oldest"), EXPECTED_IN_LOG]
 
 
 class Failed(Exception):
@@ -133,7 +133,8 @@ class Player:
             await asyncio.sleep(0.05)
 
 
-@pytest.mark.parametrize("case, framework, engine", list(combinations([POOLS, ENGINES, DJANGO])))
+@pytest.mark.parametrize("case, framework, engine", list(combinations(
+    [POOLS, ENGINES, DJANGO], in_gate={"pool_manual", "sqlalchemy_asyncpg", "django"})))
 @in_loop
 async def test_case(case, framework, place, database, request):
     application, stage = HOOKED[framework](), Stage(database)

@@ -7,7 +7,7 @@ import pytest
 from client.python.either import (do, everywhere, fencedb, in_loop, inside, on_postgresql, only,
                                   stored, terminate_others, tick)
 
-pytestmark = pytest.mark.with_newest
+pytestmark = pytest.mark.newest(also="debian")
 
 
 def already_ended():

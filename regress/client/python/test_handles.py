@@ -9,7 +9,7 @@ from client.python.either import (connector, do, everywhere, fencedb, in_loop, i
                                   tick)
 from program import LONGEST
 
-pytestmark = pytest.mark.with_newest
+pytestmark = pytest.mark.newest(also="debian")
 on_both_runtimes = pytest.mark.parametrize("engine, awaits", [("postgresql", False), ("sql", True)])
 FOR_EVER = "100000d"  # a period whose only tick is 0
 

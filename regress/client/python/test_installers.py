@@ -12,7 +12,7 @@ import sources
 from commands import run, succeed
 from sql_edition import INSTALLER
 
-pytestmark = pytest.mark.newest
+pytestmark = [pytest.mark.long, pytest.mark.newest]
 
 UV = Path(sys.executable).with_name("uv")
 LOAD = """import fencedb, sqlite3

@@ -18,7 +18,8 @@ HAS = {"python": ALL, "node": ALL, "cpp": ALL - {"fleets"}, "go": ALL,
        "go_pool": ALL - {"sqlite"},
        "minimal": set(),  # Python's actor, to show that the marked scenes need no more
        "java": set()}
-OUT_OF_ROTATION = {"go_pq", "go_pgx4", "go_pool", "minimal"}
+# asyncio runs the same coroutines as the threaded client. These scenes test what differs.
+SCENES_OF_ASYNCIO = "test_stalls", "test_fleet_shards", "test_ownership", "test_errors"
 # For `make check`, which builds neither better-sqlite3 nor Go's race detector.
 QUICK = {"python": "sqlite", "python_async": "sql", "node": "postgresql", "cpp": "postgresql",
          "go_pq": "sql"}
@@ -27,6 +28,12 @@ WITHOUT_CANCEL = {"python", "minimal"}
 # `go` has the newest drivers, `go_pool` pgx 5's OpenDBFromPool, and the others Debian's drivers.
 PGX = {"go", "go_pgx4", "go_pool"}
 GO = {*PGX, "go_pq"}
+
+
+def out_of_rotation(module):
+    """The clients with which only `make check-all` runs that module's scenes."""
+    always = {"go_pq", "go_pgx4", "go_pool", "minimal"}
+    return always if module in SCENES_OF_ASYNCIO else always | {"python_async"}
 
 
 def parts_of(client):

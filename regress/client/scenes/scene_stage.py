@@ -24,12 +24,14 @@ EVICTS = pytest.mark.expects_in_log("fence terminated process")  # on the SQL ed
 minimal = pytest.mark.minimal  # below `plays`: a scene that every client must pass
 
 
-def plays(*engines, group=pytest.mark.slow, without=(), first=None, also=()):
+def plays(*engines, long=False, without=(), first=None, also=()):
     """Runs a scene with every client on these engines. The engines rotate among the clients, so
-    that `group` has each client once and meets every engine. The other pairs are in the group
-    release. first: a mark for the pairs of cast.QUICK. also: second drivers that join the
-    rotation, or a minimal client that has this optional rule. Java has its own group for slow."""
+    that the gate has each client once and meets every engine. The other pairs are long.
+
+    long: all pairs are long. first: a mark for the pairs of cast.QUICK. also: second drivers that
+    join the rotation, or a minimal client that has this optional rule."""
     def decorate(scene):
+        resting = cast.out_of_rotation(scene.__module__.rpartition(".")[2]) - set(also)
         for_all = minimal.mark in getattr(scene, "pytestmark", [])
         clients = [client for client, parts in cast.HAS.items()
                    if client not in without and (parts or for_all or client in also)]
@@ -37,13 +39,13 @@ def plays(*engines, group=pytest.mark.slow, without=(), first=None, also=()):
         for client in clients:
             own = [one for one in engines if one != "sqlite" or one in cast.HAS[client]]
             turn = next(turns)
-            usual = pytest.mark.java if (client, group.name) == ("java", "slow") else group
             for engine in own:
-                chosen = engine == own[turn % len(own)] and (
-                    client in also or client not in cast.OUT_OF_ROTATION)
-                mark = (first if first and cast.QUICK.get(client) == engine else
-                        usual if chosen else pytest.mark.release)
-                cases.append(pytest.param(client, engine, marks=[mark, EVICTS]))
+                marks = [EVICTS]
+                if first and cast.QUICK.get(client) == engine:
+                    marks.append(first)
+                elif long or client in resting or engine != own[turn % len(own)]:
+                    marks.append(pytest.mark.long)
+                cases.append(pytest.param(client, engine, marks=marks))
         return pytest.mark.parametrize("client, engine", cases)(scene)
     return decorate
 

@@ -95,7 +95,7 @@ def test_all_jobs_are_done_while_a_member_stays_frozen(stage):
     frozen_member_stops_no_job(stage, stage.client)
 
 
-@plays("sql", group=pytest.mark.long, without={"cpp", "python_async"})
+@plays("sql", long=True, without={"cpp", "python_async"})
 def test_so_they_are_with_the_clients_of_0_4_0(stage):
     frozen_member_stops_no_job(stage, f"{stage.client}@0.4.0")
 
@@ -130,8 +130,8 @@ def test_a_successor_names_the_session_of_another_role_once_for_each_key(stage, 
 @EVICTS
 @pytest.mark.parametrize("client, engine, installed", [
     ("go_pool", "postgresql", None), ("go_pq", "sql", "0.4.0"),
-    pytest.param("go_pq", "postgresql", "0.4.0", marks=pytest.mark.release),
-    pytest.param("go", "sql", None, marks=pytest.mark.release)])
+    pytest.param("go_pq", "postgresql", "0.4.0", marks=pytest.mark.long),
+    pytest.param("go", "sql", None, marks=pytest.mark.long)])
 def test_go_names_it_although_the_blocked_write_has_exhausted_the_pool(stage, roles, engine,
                                                                        monkeypatch):
     pid, = freeze_in_jobs(stage, roles[0], "k")

@@ -58,7 +58,7 @@ def test_a_deposed_run_does_not_count(stage):
     assert stage.notes() == ["1"]
 
 
-@plays(*ENGINES, group=pytest.mark.long)
+@plays(*ENGINES, long=True)
 @pytest.mark.sqlite_file_of("0.3.0")
 def test_old_and_new_hosts_store_one_result_for_each_of_100_ticks(stage):
     clients, dice = [stage.client, f"{stage.client}@0.3.0"] * 2, random.Random(1)

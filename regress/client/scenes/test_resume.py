@@ -9,7 +9,7 @@ from databases import answer, open_database
 from program import wait_until
 
 ON_POSTGRESQL = plays("postgresql", "sql", without={"cpp"})
-LONG = plays("postgresql", "sql", without={"cpp"}, group=pytest.mark.long)
+LONG = plays("postgresql", "sql", without={"cpp"}, long=True)
 
 
 def restore(stage):

@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 import pytest
+import release
 import variant
 from client.command import answer, fence, fence_run
 from client.scenes.fleet_stage import Fleet
@@ -16,7 +17,7 @@ from places import NOT_ON_SQLITE
 from program import LONGEST, wait_until
 from router import Router
 
-RELEASES = pytest.mark.parametrize("version", [None, "0.4.0"])
+RELEASES = pytest.mark.parametrize("version", release.marked([None, "0.4.0"]))
 
 
 @pytest.fixture(name="version")
@@ -43,6 +44,7 @@ def test_two_owners_that_count_through_a_log_lose_no_increment(stage):
     assert stage.log() == [str(count) for count in range(1, 21)]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("version", [None, "0.3.0"])  # there the clients read the tick themselves
 @ON_POSTGRESQL
 def test_a_tick_runs_once(stage):
@@ -53,6 +55,7 @@ def test_a_tick_runs_once(stage):
     assert stage.notes() == ["9"]
 
 
+@pytest.mark.long
 @RELEASES
 @ON_POSTGRESQL
 def test_a_new_owner_gets_the_last_value(stage):
@@ -65,6 +68,7 @@ def test_a_new_owner_gets_the_last_value(stage):
         assert [b.ask("snapshot k s 0 commit"), b.ask("trim k 1")] == ["0,s", "1"]
 
 
+@pytest.mark.long
 @RELEASES
 @plays("postgresql", "sql", without={"cpp"})
 def test_the_members_of_a_fleet_see_each_other(stage):
@@ -78,6 +82,7 @@ def test_the_members_of_a_fleet_see_each_other(stage):
     assert stage.actor("c").ask("join 3 0 0 idle") == "setup"
 
 
+@pytest.mark.long
 @ON_POSTGRESQL
 @minimal
 def test_an_owner_that_is_frozen_in_a_transaction_is_evicted(stage):
@@ -91,6 +96,7 @@ def test_an_owner_that_is_frozen_in_a_transaction_is_evicted(stage):
     assert (late.go(), stage.notes()) == ("refused", ["new"])
 
 
+@pytest.mark.long
 @EVICTS
 @NOT_ON_SQLITE
 def test_only_a_dead_server_is_detached(own, start):
@@ -122,6 +128,7 @@ def test_only_a_dead_server_is_detached(own, start):
         wait_until(lambda: time.sleep(0.1) or router.attached() == ["primary"])
 
 
+@pytest.mark.long
 @NOT_ON_SQLITE
 @RELEASES
 @pytest.mark.parametrize("client", ["cpp"])
@@ -136,6 +143,7 @@ def test_the_command_shows_the_primary(stage, monkeypatch):
     assert "fsync" in fence(f"doctor --url {stage.url(user=USER)}", status=1)  # off in tests
 
 
+@pytest.mark.long
 @NOT_ON_SQLITE
 @pytest.mark.parametrize("client", ["cpp"])
 def test_a_reader_can_still_use_the_standby_itself(stage, router):
@@ -151,6 +159,7 @@ def test_a_reader_can_still_use_the_standby_itself(stage, router):
     assert router.reads_of_standby(name)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("engine", ["sql"])
 @pytest.mark.parametrize("settings, after_assertion", [
     ({}, [(1,)]),

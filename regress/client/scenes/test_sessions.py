@@ -1,7 +1,6 @@
 """Many keys in one process."""
 import time
 
-import pytest
 from client.scenes.scene_stage import (ENGINES, EVERYWHERE, ON_POSTGRESQL, STEADY, holds_for,
                                        minimal, plays, stage_on)
 from program import wait_until
@@ -90,7 +89,7 @@ def test_an_open_transaction_delays_neither_renewals_nor_other_keys(stage):
     assert (slow.go(), a.losses()) == ("ok", [])
 
 
-@plays(*ENGINES, group=pytest.mark.long)
+@plays(*ENGINES, long=True)
 def test_ten_thousand_keys_for_five_minutes(stage):
     # The default lease. The fleets' scenes run beside this one, and can make it 20 times slower.
     a, count = stage.actor(lease=30000), 1000 if stage.sqlite else 10000

@@ -130,7 +130,7 @@ def test_on_a_file_of_0_2_0(client, engine, start, tmp_path):
         play(Stage(client, place, database, start))
 
 
-@plays("sqlite", group=pytest.mark.long)
+@plays("sqlite", long=True)
 @pytest.mark.sqlite_file_of("0.3.0")
 def test_with_the_sqlite_library_of_0_3_0(stage, monkeypatch):
     for name in "FENCE_EXTENSION", "ACTOR_SQLITE_LIBRARY":

@@ -9,7 +9,7 @@ from client.scenes.scene_stage import (ENGINES, ON_POSTGRESQL, SHORT, STEADY, ho
 from program import wait_until
 
 LEADERS = plays(*ENGINES, without={"cpp"})
-LONG_ON_POSTGRESQL = plays("postgresql", "sql", without={"cpp"}, group=pytest.mark.long)
+LONG_ON_POSTGRESQL = plays("postgresql", "sql", without={"cpp"}, long=True)
 
 
 def stalling(stage, label="a", **options):
@@ -110,7 +110,7 @@ def test_a_successor_follows_stuck_work_and_its_process_does_not_stay_idle(stage
     assert stage.one("SELECT max(epoch) FROM work WHERE note = 'a'") == 1
 
 
-@plays(*ENGINES, without={"cpp"}, group=pytest.mark.long)
+@plays(*ENGINES, without={"cpp"}, long=True)
 @minimal
 def test_work_that_outlasts_any_other_loss_ends_lead_too(stage):
     a = stalling(stage)
@@ -188,7 +188,7 @@ def test_sigterm_cancels_a_leaders_statement(stage):
     wait_until(lambda: not stage.backends())
 
 
-@plays("sqlite", without={"cpp", "python_async", "go_pq"}, group=pytest.mark.long)
+@plays("sqlite", without={"cpp", "python_async", "go_pq"}, long=True)
 def test_on_sqlite_work_that_hangs_with_the_write_lock_ends_lead(stage):
     a = stalling(stage)
     leading = a.lead("k")
@@ -217,7 +217,7 @@ def test_work_restarts_after_a_long_statement_and_after_a_silent_connection(stag
 
 
 # database/sql ends such a transaction with the work's context.
-@plays("postgresql", "sql", without={"cpp", *cast.GO}, group=pytest.mark.long)
+@plays("postgresql", "sql", without={"cpp", *cast.GO}, long=True)
 def test_on_the_applications_connection_the_successor_evicts_only_an_idle_transaction(stage):
     a, b = stalling(stage), stage.actor("b")
     for key, step in ("idle", "pause"), ("busy", "slow:a"):
@@ -241,7 +241,7 @@ def test_a_stalled_shard_is_taken_again_before_its_drain_ends_and_the_others_sta
     assert hang.woke() == (client == "python_async")
 
 
-@plays(*ENGINES, without={"cpp"}, group=pytest.mark.long)
+@plays(*ENGINES, without={"cpp"}, long=True)
 def test_a_member_leaves_if_a_shard_stalls_beside_its_earlier_work(stage):
     fleet = Fleet(stage, 2)
     a = fleet.alone("write", drain=500, max_stall=STEADY)
@@ -255,7 +255,7 @@ def test_a_member_leaves_if_a_shard_stalls_beside_its_earlier_work(stage):
     wait_until(lambda: not fleet.leased())
 
 
-@plays(*ENGINES, without={"cpp"}, group=pytest.mark.long)
+@plays(*ENGINES, without={"cpp"}, long=True)
 def test_a_shard_without_work_stalls_only_during_an_admission(stage):
     fleet = Fleet(stage, 4)
     a = fleet.alone("return", max_stall=STEADY)

@@ -3,7 +3,6 @@ import re
 import uuid
 
 import psycopg
-import pytest
 from client.scenes.fleet_stage import Fleet
 from client.scenes.scene_stage import ENGINES, plays, stage_of_release, stage_on
 from pooler import Pooler
@@ -128,7 +127,7 @@ def test_a_lost_request_or_reply_is_sent_again(stage):
     assert (a.ask("get k v"), a.losses()) == ("doubt", [])
 
 
-@plays("postgresql", "sql", without={"cpp"}, group=pytest.mark.long)  # it waits for a timeout
+@plays("postgresql", "sql", without={"cpp"}, long=True)  # it waits for a timeout
 def test_a_put_that_was_stuck_in_the_network_does_not_undo_a_later_one(stage):
     port, proxy = stage.proxy()
     a = stage.actor(lease=14000, port=port)  # a longer lease makes the clients wait longer

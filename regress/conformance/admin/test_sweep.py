@@ -12,8 +12,6 @@ from log_file import new_writer
 from places import AND_SQL_EDITION, NOT_ON_SQLITE, ON_POSTGRESQL, ON_SQLITE
 from program import wait_until
 
-pytestmark = pytest.mark.slow
-
 AGE_MS, LEASE_MS, HOUR = 300, 100, 3_600_000
 WRITER = new_writer()
 MANY = json.dumps([f"other{n}" for n in range(70)])
@@ -222,7 +220,7 @@ def test_behind_a_paused_sweep_another_gives_up_and_removes_nothing(database, co
 
 
 @ON_POSTGRESQL
-@pytest.mark.with_asserts
+@pytest.mark.every_build
 def test_a_key_goes_whole_or_not_at_all(database, connect):
     owner = acquire(database, lease_ms=HOUR)["owner"]
     database.rows(f"SELECT fence_finish({owner}, '9/')")

@@ -1,6 +1,6 @@
 """PostgreSQL, SQLite and a model of the contract answer the same to the same calls.
 
-FENCE_FUZZ_STEPS is how many random steps are taken, 20000 by default."""
+FENCE_FUZZ_STEPS is how many random steps are taken at least. The default, 20000, reaches every outcome."""
 import collections
 import os
 from pathlib import Path
@@ -18,7 +18,7 @@ from conformance.differential.cases import CASES
 from conformance.engines import SqlEdition
 from sql_edition import WITHOUT_SHORT_PATHS
 
-pytestmark = [pytest.mark.slow, pytest.mark.expects_in_log("not_asserted: table .* was written")]
+pytestmark = pytest.mark.expects_in_log("not_asserted: table .* was written")
 
 STEPS = int(os.environ.get("FENCE_FUZZ_STEPS", "20000"))
 SEED = 2026
@@ -121,26 +121,29 @@ OUTCOMES = {
 }
 
 
-def whole_round(names, seed):
-    """A round that was too slow for a verdict is repeated, so that the coverage stays the same."""
-    for _ in range(5):
+def rounds(names, steps):
+    """Yields the coverage so far after each round, once that many steps have been compared.
+
+    On a busy machine a round can end early, without a verdict. Further seeds then make up for its
+    steps, up to a limit."""
+    coverage = collections.Counter()
+    for seed in range(SEED, SEED + 3 * -(-steps // fuzz.ROUND) + 2):
         run, difference = fuzz.run_round(names, seed, fuzz.ROUND)
-        if difference or len(run.taken) == fuzz.ROUND:
-            break
-    return run, difference
+        assert difference is None, \
+            f"fuzz.py --engines {','.join(names)} --seed {seed} --steps {fuzz.ROUND}\n{difference}"
+        coverage.update(run.coverage)
+        if coverage.total() >= steps:
+            yield coverage
 
 
 def test_random_steps_have_the_same_answers(both):
-    coverage = collections.Counter()
-    for seed in range(SEED, SEED + -(-STEPS // fuzz.ROUND)):
-        run, difference = whole_round(both, seed)
-        assert difference is None, f"fuzz.py --seed {seed} --steps {fuzz.ROUND}\n{difference}"
-        coverage.update(run.coverage)
-    fuzz.print_coverage(coverage)
-    if STEPS >= 20000:
-        missed = {(call, what) for call, whats in OUTCOMES.items() for what in whats
-                  if coverage[call, what] < 3}
-        assert missed == set()
+    missed = {(call, what) for call, whats in OUTCOMES.items() for what in whats}
+    for coverage in rounds(both, STEPS):
+        missed = {outcome for outcome in missed if coverage[outcome] < 3}
+        if not missed:
+            fuzz.print_coverage(coverage)
+            break
+    assert missed == set()
 
 
 @pytest.mark.parametrize("case", [case for case, steps in CASES.items()
@@ -151,16 +154,14 @@ def test_the_sql_edition_answers_what_the_scenario_says(case, sql_server, monkey
 
 
 @pytest.mark.parametrize("patch, steps", [
-    pytest.param("", STEPS, id="short paths"),
+    pytest.param("", STEPS // 4, id="short paths"),
+    pytest.param("", STEPS, id="short paths, long", marks=pytest.mark.long),
     pytest.param(WITHOUT_SHORT_PATHS, STEPS // 20, id="general paths"),
     pytest.param(WITHOUT_SHORT_PATHS, STEPS, id="general paths, long", marks=pytest.mark.long)])
 def test_the_sql_edition_has_the_same_answers(sql_server, monkeypatch, patch, steps):
     monkeypatch.setenv("PGHOST", str(sql_server.folder))
     monkeypatch.setattr(SqlEdition, "GRANTS", patch + SqlEdition.GRANTS)
-    for seed in range(SEED, SEED + -(-steps // fuzz.ROUND)):
-        _, difference = whole_round(["sqlite", "sql"], seed)
-        assert difference is None, \
-            f"fuzz.py --engines sqlite,sql --seed {seed} --steps {fuzz.ROUND}\n{difference}"
+    assert any(rounds(["sqlite", "sql"], steps)), "too many rounds ended without a verdict"
 
 
 # ---- the fuzzer itself -------------------------------------------------------------
@@ -291,14 +292,14 @@ def first_difference(make_model, rounds=40):
 SELDOM = {"a moved row under its old key", "a displaced row", "two epochs among many"}
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 @pytest.mark.parametrize("rule", WRONG)
 def test_the_fuzzer_notices_a_wrong_rule(rule):
     rounds = 400 if rule in SELDOM else 60
     assert first_difference(wrong_model(*WRONG[rule]), rounds) is not None
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 def test_and_none_where_no_rule_is_wrong():
     assert first_difference(wrong_model("ZF004", "ZF004"), rounds=10) is None
 

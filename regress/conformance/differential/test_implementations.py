@@ -17,23 +17,21 @@ from pgserver import TOP, USER
 from sql_edition import APP, WITHOUT_SHORT_PATHS
 from templates import new_database
 
-pytestmark = [pytest.mark.slow, pytest.mark.every_major]
 
-
-def rounds(slow, long):
+def rounds(short, long):
     if given := os.environ.get("FENCE_FUZZ_SEEDS"):
         first, last = map(int, given.split("-"))
         return pytest.mark.parametrize("seeds", [range(first, last + 1)], ids=[given])
     return pytest.mark.parametrize("seeds", [
-        pytest.param(range(slow), id="short"),
-        pytest.param(range(slow, slow + long), id="long", marks=pytest.mark.long)])
+        pytest.param(range(short), id="short"),
+        pytest.param(range(short, short + long), id="long", marks=pytest.mark.long)])
 
 
 def report(coverage):
     print(*(f"{count:6} {what}" for what, count in sorted(coverage.items(), key=str)), sep="\n")
 
 
-@rounds(slow=6, long=40)
+@rounds(short=6, long=40)
 def test_both_extensions_agree_on_shards_and_record_locks(server, monkeypatch, seeds):
     for name, value in server.variables().items():
         monkeypatch.setenv(name, value)
@@ -80,7 +78,7 @@ def overlaps(sides, seeds):
 
 
 @pytest.mark.expects_in_log("fence terminated process")
-@rounds(slow=25, long=150)
+@rounds(short=25, long=150)
 def test_both_editions_agree_on_overlapping_transactions(sides, seeds):
     assert overlaps(sides, seeds) >= {TERMINATED, ("depose", BLOCKED), ("update", "UPDATE 1"),
                                       ("assert", "ZF001")}
@@ -88,14 +86,13 @@ def test_both_editions_agree_on_overlapping_transactions(sides, seeds):
 
 @pytest.mark.expects_in_log("fence terminated process")
 @pytest.mark.parametrize("sides", [WITHOUT_SHORT_PATHS], indirect=True, ids=["general paths"])
-@rounds(slow=3, long=50)
+@rounds(short=3, long=50)
 def test_they_agree_without_the_short_paths_of_the_sql_edition(sides, seeds):
     overlaps(sides, seeds)
 
 
-@pytest.mark.parametrize("engine", [
-    "sqlite", pytest.param("postgresql", marks=pytest.mark.with_asserts), "sql"], indirect=True)
-@rounds(slow=8, long=60)
+@pytest.mark.parametrize("engine", ["sqlite", "postgresql", "sql"], indirect=True)
+@rounds(short=8, long=60)
 def test_no_migration_opens_or_closes_a_column(engine, place, database, seeds):
     if not database.is_sqlite:
         place.server.sql(f"ALTER DATABASE {database.connection.info.dbname}"

@@ -16,7 +16,7 @@ from log_file import new_writer
 from places import AND_SQL_EDITION
 from program import wait_until
 
-pytestmark = [pytest.mark.slow, AND_SQL_EDITION]
+pytestmark = AND_SQL_EDITION
 
 HOUR = 3_600_000
 

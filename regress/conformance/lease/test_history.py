@@ -9,8 +9,6 @@ from log_file import new_writer
 from places import AND_SQL_EDITION, NOT_ON_SQLITE
 from program import wait_until
 
-pytestmark = pytest.mark.slow
-
 HOUR = 3_600_000
 
 

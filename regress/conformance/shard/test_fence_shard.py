@@ -19,8 +19,6 @@ from psycopg.conninfo import conninfo_to_dict
 from sql_edition import INSTALLER
 from templates import unique
 
-pytestmark = pytest.mark.slow
-
 VECTORS = json.loads((variant.TOP / "regress/conformance/vectors/ring_hash.json").read_bytes())
 UUID = uuid.UUID("a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11")
 JOB = ["""CREATE TABLE job(id text PRIMARY KEY, state text,
@@ -120,7 +118,7 @@ def test_the_settings_of_the_session_do_not_matter(database):
 
 
 @NOT_ON_SQLITE
-@pytest.mark.every_major
+@pytest.mark.every_build
 @pytest.mark.parametrize("installed", [None, "0.3.0"], ids=["new", "upgraded"])
 def test_a_producer_needs_no_privilege_on_fence(role, engine, installed, place, database):
     if installed:
@@ -157,7 +155,7 @@ def dump_and_empty_database(role, place, database):
     server.sql(f"DROP DATABASE {target} WITH (FORCE)")
 
 
-@pytest.mark.every_major
+@pytest.mark.every_build
 @pytest.mark.parametrize("engine", ["sql"], indirect=True)
 @pytest.mark.parametrize("first", ["fence_internal", "public"])
 def test_the_installer_restores_the_sql_edition(role, dumped, first):
@@ -178,7 +176,7 @@ def test_the_installer_restores_the_sql_edition(role, dumped, first):
         assert_job_is_protected(installer.execute)
 
 
-@pytest.mark.every_major
+@pytest.mark.every_build
 @ON_POSTGRESQL
 @pytest.mark.parametrize("first", ["fence_internal", "public"])
 def test_an_owner_restores_its_tables_beside_the_extension(role, dumped, first):

@@ -1,3 +1,4 @@
+// marks: quick
 #include "core/base/name.h"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// marks: quick
 #include "core/base/number.h"
 
 #include <gtest/gtest.h>

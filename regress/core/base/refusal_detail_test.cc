@@ -1,4 +1,5 @@
 // The JSON detail of a refusal, its greatest length, and refusals that are kept.
+// marks: quick
 #include <gtest/gtest.h>
 
 #include <cstring>

@@ -1,3 +1,4 @@
+// marks: quick
 #include "core/base/refusal.h"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// marks: quick
 #include "core/base/setting.h"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// marks: quick
 #include "core/base/text_sink.h"
 
 #include <gtest/gtest.h>

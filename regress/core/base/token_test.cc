@@ -1,3 +1,4 @@
+// marks: quick
 #include "core/base/token.h"
 
 #include <gtest/gtest.h>

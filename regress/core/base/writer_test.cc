@@ -1,3 +1,4 @@
+// marks: quick
 #include "core/base/writer.h"
 
 #include <gtest/gtest.h>

@@ -1,5 +1,4 @@
 // Any sequence of calls and failures, from a fixed seed: what must hold of delegations after each.
-// group: slow
 #include <random>
 
 #include "regress/core/delegation_home.h"

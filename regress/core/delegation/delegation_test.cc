@@ -1,4 +1,5 @@
 // When a delegation counts for its holder.
+// marks: quick
 #include <gtest/gtest.h>
 
 #include <vector>

@@ -1,4 +1,5 @@
 // Who may have a key next, and what he is told of his predecessor.
+// marks: quick
 #include <gtest/gtest.h>
 
 #include <vector>

@@ -1,4 +1,5 @@
 // Who arbitrates: a membership only moves forward, and whoever is to leave leaves.
+// marks: quick
 #include "core/delegation/membership.h"
 
 #include <gtest/gtest.h>

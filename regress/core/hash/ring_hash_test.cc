@@ -1,3 +1,4 @@
+// marks: quick
 #include "core/hash/ring_hash.h"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// marks: quick
 #include "core/hash/sha256.h"
 
 #include <gtest/gtest.h>

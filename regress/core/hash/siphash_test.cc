@@ -1,3 +1,4 @@
+// marks: quick
 #include "core/hash/siphash.h"
 
 #include <gtest/gtest.h>

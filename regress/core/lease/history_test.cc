@@ -1,3 +1,4 @@
+// marks: quick
 #include "core/lease/history.h"
 
 #include <gtest/gtest.h>

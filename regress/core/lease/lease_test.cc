@@ -1,3 +1,4 @@
+// marks: quick
 #include "core/lease/lease.h"
 
 #include <gtest/gtest.h>

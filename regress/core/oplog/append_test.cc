@@ -1,3 +1,4 @@
+// marks: quick
 #include "core/oplog/append.h"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// marks: quick
 #include <gtest/gtest.h>
 
 #include <string>

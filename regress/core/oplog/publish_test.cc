@@ -1,3 +1,4 @@
+// marks: quick
 #include "core/oplog/publish.h"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// marks: quick
 #include "core/oplog/value.h"
 
 #include <gtest/gtest.h>

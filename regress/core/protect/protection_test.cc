@@ -1,3 +1,4 @@
+// marks: quick
 #include "core/protect/protection.h"
 
 #include <gtest/gtest.h>

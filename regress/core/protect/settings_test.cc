@@ -1,3 +1,4 @@
+// marks: quick
 #include "core/protect/settings.h"
 
 #include <gtest/gtest.h>

@@ -1,5 +1,4 @@
 // Any sequence of calls, from a fixed seed: what must hold of the shards after each of them.
-// group: slow
 #include <algorithm>
 #include <map>
 #include <random>

@@ -1,4 +1,5 @@
 // executor_register: who gets a lease, and which shards with it (spec 2.3).
+// marks: quick
 #include "regress/core/shard_scene.h"
 #include "regress/core/writers.h"
 

@@ -1,4 +1,5 @@
 // Who gets which shard: the rules of spec 2.3 one by one.
+// marks: quick
 #include "regress/core/shard_scene.h"
 #include "regress/core/writers.h"
 

@@ -1,4 +1,5 @@
 // One shard: which epoch comes next, what is believed, and who may act for it.
+// marks: quick
 #include "core/shard/shard.h"
 
 #include <gtest/gtest.h>

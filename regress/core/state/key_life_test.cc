@@ -1,4 +1,5 @@
 // Keys that nobody owns, that were deleted, or whose epoch is lowered.
+// marks: quick
 #include <gtest/gtest.h>
 
 #include "core/state/ownership.h"

@@ -1,3 +1,4 @@
+// marks: quick
 #include "core/state/lineage.h"
 
 #include <gtest/gtest.h>

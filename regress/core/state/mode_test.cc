@@ -1,3 +1,4 @@
+// marks: quick
 #include "core/state/mode.h"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// marks: quick
 #include "core/state/ownership.h"
 
 #include <gtest/gtest.h>

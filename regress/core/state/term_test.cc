@@ -1,3 +1,4 @@
+// marks: quick
 #include "core/state/term.h"
 
 #include <gtest/gtest.h>

@@ -10,8 +10,7 @@ from program import wait_until
 from release import A
 from sql_edition import SqlServer
 
-pytestmark = [pytest.mark.every_major, pytest.mark.with_asserts,
-              pytest.mark.expects_in_log("guard_broken", "not_asserted")]
+pytestmark = pytest.mark.expects_in_log("guard_broken", "not_asserted")
 
 REPLACE = ("CREATE OR REPLACE TRIGGER fence_truncate BEFORE TRUNCATE ON {}"
            " EXECUTE FUNCTION tenant.nothing()").format

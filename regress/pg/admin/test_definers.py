@@ -10,8 +10,7 @@ from pgserver import USER
 from release import A, B
 from sql_edition import INSTALLER, SqlServer
 
-pytestmark = [pytest.mark.every_major, pytest.mark.with_asserts,
-              pytest.mark.expects_in_log("not_asserted")]
+pytestmark = pytest.mark.expects_in_log("not_asserted")
 
 TRAPS = """
 CREATE FUNCTION report() RETURNS boolean IMMUTABLE LANGUAGE plpgsql
@@ -190,7 +189,7 @@ def empty_database(server, request):
         yield Trapped(server, database, request.param)
 
 
-@pytest.mark.parametrize("version", [None, pytest.param("0.3.0", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("version", release.marked([None, "0.3.0"]))
 def test_no_function_runs_a_users_code_as_another_role(fence, version):
     fence.install(version)
     fence.admit_tenant()
@@ -212,8 +211,7 @@ def test_no_function_runs_a_users_code_as_another_role(fence, version):
 
 
 @pytest.mark.parametrize("fence", ["sql"], indirect=True)
-@pytest.mark.parametrize("version", [
-    None, *(one for one in release.VERSIONS[1:])])
+@pytest.mark.parametrize("version", release.marked([None, *release.VERSIONS[1:]]))
 def test_nor_for_a_role_without_any_grant(fence, version):
     fence.install(version)
     fence.run(INSTALLER, "CREATE TABLE gone(); SELECT fence.fence_protect('gone', 'n', key => 'k');"

@@ -11,8 +11,7 @@ from program import wait_until
 from release import A
 from sql_edition import APP, INSTALLER, SqlServer
 
-pytestmark = [pytest.mark.every_major,
-              pytest.mark.expects_in_log("fence terminated process", "fence cannot evict")]
+pytestmark = pytest.mark.expects_in_log("fence terminated process", "fence cannot evict")
 
 # The tenant logs in as itself or as `member`. Each statement is one row of tenant.attempts.
 CONTEXTS = """

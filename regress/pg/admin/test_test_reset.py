@@ -8,8 +8,6 @@ from pgserver import Server
 from scene import Background, owner, wait_until
 from sql_edition import APP, SqlServer
 
-pytestmark = pytest.mark.with_asserts
-
 A = owner(1)
 RESET = "SELECT fence_test_reset()"
 STATE = f"""

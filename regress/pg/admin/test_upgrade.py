@@ -16,6 +16,8 @@ from release import A, B
 UPDATE = "ALTER EXTENSION fence UPDATE"
 SERIOUS = "SELECT object, problem FROM fence_doctor() WHERE severity <> 'info' ORDER BY 1, 2"
 OF_TABLES = "SELECT * FROM fence_doctor() WHERE severity = 'error' AND object ~ '^(table|trigger)'"
+EVERY_RELEASE = pytest.mark.parametrize("version", release.VERSIONS, scope="module")
+NEW_INSTALLATION = True
 
 
 class Released(Server):
@@ -47,7 +49,7 @@ class Released(Server):
             self.sql(f"{UPDATE} TO '{self.release}'")
 
 
-@pytest.fixture(scope="module", params=release.VERSIONS)
+@pytest.fixture(scope="module", params=release.marked(release.VERSIONS))
 def version(request):
     return request.param
 
@@ -139,6 +141,7 @@ def test_the_library_alone_makes_a_loop_of_appends_safe(old):
 
 
 @pytest.mark.parametrize("updated", [False, True], ids=["library_only", "updated"])
+@EVERY_RELEASE
 def test_the_cluster_opens_whole_and_its_owners_go_on(old, version, updated):
     with connect(old) as db:
         assert_whole(db, version)
@@ -211,6 +214,7 @@ def test_the_frozen_script_is_the_one_that_the_release_installed(shared, version
             == [line for line in catalog(shared, "fence") if not line.startswith(comment)])
 
 
+@EVERY_RELEASE
 def test_the_updated_catalog_equals_a_fresh_one(old):
     old.sql(UPDATE)
     fresh = catalog(old, create(old, "fresh"))
@@ -229,6 +233,7 @@ def test_so_does_one_with_partitioned_entries(shared, version):
     assert catalog(shared, "parts_updated") == catalog(shared, fresh)
 
 
+@EVERY_RELEASE
 def test_every_function_and_column_of_the_release_is_still_there(shared):
     interface = (
         "SELECT format('%s(%s) %s', proname, pg_get_function_arguments(oid),"
@@ -240,11 +245,11 @@ def test_every_function_and_column_of_the_release_is_still_there(shared):
     assert released - set(shared.sql(interface, create(shared, "today")).splitlines()) == set()
 
 
-@pytest.mark.majors
+@pytest.mark.needs_server("pg18")
 @pytest.mark.parametrize("updated", [False, True], ids=["library_only", "updated"])
 @pytest.mark.expects_in_log("lacks the fixes")
 def test_pg_upgrade_to_another_major_keeps_all_and_needs_adoption(version, updated):
-    """`make check-majors` names the build and the server of 15; PG_CONFIG is the later one."""
+    """suites.mk names the build and the server of 15; PG_CONFIG is the later one."""
     with Released(version, os.environ.get("FENCE_OLD_BUILD"),
                   pg_config=os.environ.get("FENCE_OLD_PG_CONFIG")) as old, Server() as new:
         if updated:
@@ -266,6 +271,7 @@ def test_pg_upgrade_to_another_major_keeps_all_and_needs_adoption(version, updat
             assert db.execute(errors).fetchall() == []
 
 
+@EVERY_RELEASE
 def test_the_dump_restores_whole_and_is_fenced(version):
     with Server() as server:
         server.sql(release.ROLES)

@@ -10,11 +10,10 @@ import pytest
 
 from pgserver import TOP, Server
 
-pytestmark = pytest.mark.quick
-
 SCRIPTS = sorted((TOP / "sql/pg").rglob("*.sql"), key=lambda path: path.name)
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("script", SCRIPTS, ids=lambda path: path.name)
 def test_script_gives_way_to_nothing(script):
     """P48. What stands there already may be somebody else's."""
@@ -22,10 +21,12 @@ def test_script_gives_way_to_nothing(script):
     assert not re.search(r"OR\s+REPLACE|IF\s+NOT\s+EXISTS|\bCASCADE\b(?!')", text, re.I)  # not a printed repair
 
 
+@pytest.mark.quick
 def test_there_are_scripts():
     assert len(SCRIPTS) > 3
 
 
+@pytest.mark.quick
 def test_script_creates_its_schemas():
     text = "".join(path.read_text(encoding="utf-8") for path in SCRIPTS)
     assert re.findall(r"^CREATE SCHEMA (\w+);", text, re.M) == ["fence", "fence_internal"]
@@ -52,6 +53,7 @@ MISUSE = [
 ]
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("function", ["guard", "guard_access"])
 @pytest.mark.parametrize("create,trigger,statement", MISUSE)
 def test_trigger_function_on_a_relation_of_ones_own(fragile, create, trigger, statement, function):
@@ -65,6 +67,7 @@ def test_trigger_function_on_a_relation_of_ones_own(fragile, create, trigger, st
         connection.rollback()
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("column", ["namespace", "key"])
 def test_name_in_a_table_that_is_too_long(fragile, column):
     """Looking at what cannot be is harmless."""
@@ -79,6 +82,7 @@ def test_name_in_a_table_that_is_too_long(fragile, column):
         connection.rollback()
 
 
+@pytest.mark.quick
 def test_bare_append_that_left_work_for_its_end_holds_up_no_claim(server):
     """Given a frozen client with the lock of a row, which a deferred trigger of the append's
     own statement waits for. (M21 is about what waits within the statement.)"""
@@ -131,6 +135,7 @@ def spellings(writer):
     yield writer.upper()
 
 
+@pytest.mark.quick
 def test_log_holds_no_writer(server, secret):
     """M8: given refusals of every kind under a live writer, its owner's own among them."""
     with server.connect() as connection:
@@ -160,6 +165,7 @@ def test_log_holds_no_writer(server, secret):
     assert shown == []
 
 
+@pytest.mark.quick
 def test_setting_switches_the_log_lines_off(server, secret):
     with server.connect() as connection:
         connection.execute("SELECT fence.oplog_metadata_upsert('log', %s, 5, %s)", (secret, secret))
@@ -171,7 +177,6 @@ def test_setting_switches_the_log_lines_off(server, secret):
             assert server.log()[start:].count("fence refused") == lines
 
 
-@pytest.mark.slow
 def test_payload_of_100_mb(server, secret):
     """It is made in the server: the way there is not what is tested."""
     with server.connect() as connection:
@@ -194,6 +199,7 @@ def test_payload_of_100_mb(server, secret):
         assert found == [(1, 100_000_000, True), (2, 5, False)]
 
 
+@pytest.mark.quick
 def test_client_whose_encoding_lacks_a_letter_of_the_key(server, secret):
     """The code of a refusal reaches it all the same."""
     with server.connect() as connection:

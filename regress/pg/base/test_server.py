@@ -8,14 +8,12 @@ from commands import run, succeed
 from pgserver import Server, find_pg_config
 from pgtree import is_public
 
-pytestmark = pytest.mark.every_major
-
 
 def test_extension_is_created(server):
     assert server.sql("SELECT count(*) FROM pg_extension WHERE extname = 'fence'") == "1"
 
 
-@pytest.mark.majors
+@pytest.mark.needs_server("pg18")
 def test_each_server_loads_the_build_that_it_was_given(server, tmp_path):
     """Not one that is installed, or that another test's server has: the mutants rely on it."""
     other = tmp_path / "pg"
@@ -38,7 +36,7 @@ def test_each_server_loads_the_build_that_it_was_given(server, tmp_path):
             assert (comment == "another build") == (one is second)
 
 
-@pytest.mark.majors
+@pytest.mark.needs_server("pg18")
 def test_a_server_needs_no_access_to_its_installation(monkeypatch, tmp_path):
     """Root's server runs as another user, who cannot enter root's home folder."""
     tmp_path.chmod(0o700)

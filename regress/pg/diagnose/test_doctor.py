@@ -132,8 +132,8 @@ CASES = OWN + EXTENSION + SETTINGS + NAMESPACES
 
 
 # The installer cannot read a setting of the server that the session overrides.
-@doctor.each(CASES, pytest.mark.slow, sql=[*(case for case in OWN if case.kind == "own_trigger_observer"),
-                                           *(case._replace(mends=case.undo, options="") for case in doctor.shared(SETTINGS))])
+@doctor.each(CASES, in_gate=True, sql=[*(case for case in OWN if case.kind == "own_trigger_observer"),
+                                       *(case._replace(mends=case.undo, options="") for case in doctor.shared(SETTINGS))])
 def test_weakness_is_named_and_repaired(healthy, case):
     doctor.check_case(healthy, case)
 

@@ -57,7 +57,7 @@ def ask(server, role, sql):
         return outcome(session, sql)
 
 
-@doctor.each(GRANTS, pytest.mark.slow, sql=doctor.shared(GRANTS))
+@doctor.each(GRANTS, in_gate=True, sql=doctor.shared(GRANTS))
 def test_a_grant_is_named_and_repaired(healthy, case):
     doctor.check_case(healthy, case)
 

@@ -2,8 +2,7 @@
 import doctor
 import pytest
 
-pytestmark = [pytest.mark.parametrize("edition", doctor.BOTH, indirect=True, scope="module"),
-              pytest.mark.every_major]
+pytestmark = pytest.mark.parametrize("edition", doctor.BOTH, indirect=True, scope="module")
 
 UNUSUAL = """SET quote_all_identifiers = on; SET search_path = shop, fence_internal, fence;
     SET standard_conforming_strings = off; SET backslash_quote = off; SET bytea_output = escape;

@@ -104,7 +104,6 @@ SILENT = [
 
 @ON_BOTH_EDITIONS
 @pytest.mark.parametrize("where, sql", SILENT, ids=[where for where, _ in SILENT])
-@pytest.mark.sampled
 def test_timeout_that_is_in_force_is_found(healthy, where, sql):
     doctor.run_sql(healthy, doctor.WORLD + sql)
     try:

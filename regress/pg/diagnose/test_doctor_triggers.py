@@ -87,7 +87,6 @@ def job(healthy):
 
 @BOTH
 @pytest.mark.quick
-@pytest.mark.every_major
 def test_one_more_listed_column(job):
     job.replace(job.wanted(columns='["state", "note"]')[1])
     job.db.execute("SELECT fence_install()")
@@ -129,9 +128,7 @@ CHANGES = {
 
 
 @BOTH
-@pytest.mark.every_major
 @pytest.mark.parametrize("change", CHANGES)
-@pytest.mark.sampled
 def test_the_repair_completes_the_migration(job, change):
     before, after = CHANGES[change]
     job.protect(**before)
@@ -215,7 +212,6 @@ def test_the_order_of_listed_columns_is_no_difference(job):
 
 
 @BOTH
-@pytest.mark.every_major
 def test_renames_are_no_difference(job, edition):
     job.protect(key_columns='["id", "a, b"]')
     job.db.execute("""ALTER TABLE "Job" RENAME id TO n; ALTER TABLE "Job" RENAME "a, b" TO id;

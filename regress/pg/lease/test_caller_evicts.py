@@ -12,8 +12,7 @@ from sql_edition import APP, EVICTS, INSTALLER
 from wire import Wire, copy_data, query
 
 EDITION = "sql without grant"
-pytestmark = [pytest.mark.every_major,
-              pytest.mark.expects_in_log("fence terminated process", "fence cannot evict process")]
+pytestmark = pytest.mark.expects_in_log("fence terminated process", "fence cannot evict process")
 
 # {ms} is the lease. The owner of epoch 2 takes the key from that of epoch 1.
 TAKEOVERS = {"acquire": "fence_acquire('n', {key}, {ms})",

@@ -1,10 +1,9 @@
 """What fence_candidates reads beside an old snapshot. Rows and pages are counted."""
-import pytest
 from app_scene import ON_BOTH_EDITIONS
 from pg.handovers import HOUR, renew_many
 from scene import owner
 
-pytestmark = [ON_BOTH_EDITIONS, pytest.mark.every_major]
+pytestmark = ON_BOTH_EDITIONS
 
 OWNERS = "SELECT key, label FROM fence.fence_candidates WHERE namespace = 'n' AND position = 0"
 READ = """SELECT sum(pg_stat_get_xact_blocks_fetched(oid)) FROM pg_class

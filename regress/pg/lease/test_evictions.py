@@ -7,7 +7,7 @@ from pg.handovers import (HOUR, TAKE, call, candidates, evicts, expire_lease, re
 from protected import assert_sql, make_table, rows, update_sql, write
 from scene import Background, wait_until
 
-pytestmark = [pytest.mark.with_asserts, ALSO_WITHOUT_GRANT]
+pytestmark = ALSO_WITHOUT_GRANT
 
 
 @pytest.fixture(name="purge")

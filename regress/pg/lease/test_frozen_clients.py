@@ -8,7 +8,7 @@ from scene import owner, wait_until
 from sql_edition import APP
 from wire import FLUSH, Wire, copy_data, extended, query
 
-pytestmark = [pytest.mark.every_major, pytest.mark.with_asserts, ALSO_WITHOUT_GRANT, evicts]
+pytestmark = [ALSO_WITHOUT_GRANT, evicts]
 
 # More than the socket's buffers hold.
 LARGE = "SELECT repeat('x', 1000) FROM generate_series(1, 10000)"

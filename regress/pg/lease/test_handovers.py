@@ -10,7 +10,7 @@ from pooler import Pooler
 from protected import assert_sql, make_table, rows, update_sql, write
 from scene import Background, owner, wait_until
 
-pytestmark = [pytest.mark.quick, ON_BOTH_EDITIONS]
+pytestmark = ON_BOTH_EDITIONS
 
 
 def for_seconds(seconds):
@@ -20,7 +20,6 @@ def for_seconds(seconds):
         time.sleep(0.01)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("take", TAKE)
 def test_of_two_overlapping_requests_one_owns_and_neither_is_terminated(scene, take):
     one, other = session(scene), session(scene)
@@ -33,7 +32,6 @@ def test_of_two_overlapping_requests_one_owns_and_neither_is_terminated(scene, t
     assert scene.ask("SELECT epoch FROM fence.oplog_metadata WHERE key = %s", scene.key) == 1
 
 
-@pytest.mark.slow
 @evicts
 @pytest.mark.parametrize("second", TAKE)
 def test_an_uncommitted_acquire_is_evicted_after_its_lease(scene, second):
@@ -55,7 +53,6 @@ def waiting_acquire(scene, by, ms):
     return asked
 
 
-@pytest.mark.slow
 @evicts
 @pytest.mark.parametrize("ending", ["released", "paused"])
 def test_a_campaign_comes_next_after_a_caller_that_waited_inside_a_transaction(scene, ending):
@@ -76,7 +73,6 @@ def test_a_campaign_comes_next_after_a_caller_that_waited_inside_a_transaction(s
         assert behind.get()["epoch"] == "4"
 
 
-@pytest.mark.slow
 @evicts
 @pytest.mark.parametrize("first", [TAKE["acquire"], "fence_depose('n', {key})"],
                          ids=["acquire", "depose"])
@@ -95,6 +91,7 @@ def test_until_then_only_a_claim_at_a_chosen_epoch_evicts_it(scene, first):
     scene.wait_for_exit(pid)
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("leased", [True, False], ids=["expired", "unleased"])
 @pytest.mark.parametrize("take", TAKE)
 def test_a_takeover_waits_for_an_uncommitted_renewal(scene, take, leased):
@@ -108,6 +105,7 @@ def test_a_takeover_waits_for_an_uncommitted_renewal(scene, take, leased):
     assert scene.ask("SELECT epoch FROM fence.fence_leases WHERE key = %s", scene.key) == 1
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("leased", [True, False], ids=["expired", "unleased"])
 @pytest.mark.parametrize("holder", ["acquire", "depose", "renewer"])
 def test_a_locked_key_is_reported_and_delays_no_other(scene, holder, leased):
@@ -126,7 +124,6 @@ def test_a_locked_key_is_reported_and_delays_no_other(scene, holder, leased):
     assert renew_many(scene, scene.observer, scene.key) == {}
 
 
-@pytest.mark.slow
 @evicts
 @pytest.mark.parametrize("needs", [*TAKE.values(), "fence_renew('n', {key}, 1, {writer})",
                                    "fenced_delete('n', {key}, 1, {writer})"],
@@ -144,7 +141,7 @@ def test_an_idle_renewer_is_evicted_by_whoever_needs_its_row(scene, needs):
     bystander.execute("COMMIT")
 
 
-@pytest.mark.every_major
+@pytest.mark.quick
 @pytest.mark.parametrize("take", [*TAKE.values(), "oplog_metadata_upsert('n', {key}, 9, {writer})"],
                          ids=[*TAKE, "claim"])
 @pytest.mark.parametrize("since", ["deposed", "purged"])
@@ -172,6 +169,7 @@ def test_an_old_snapshot_does_not_take_a_key_without_a_record_for_new(scene, tak
     assert refused == hasattr(scene, "installer")  # the SQL edition takes no key at this level
 
 
+@pytest.mark.quick
 def test_a_transaction_cannot_go_on_under_the_next_epoch(scene):
     scene.claim(1)
     db = scene.connect()
@@ -182,6 +180,7 @@ def test_a_transaction_cannot_go_on_under_the_next_epoch(scene):
     assert later.get() == "ZF012"
 
 
+@pytest.mark.quick
 def test_a_batch_reports_a_namespace_without_privileges(scene):
     scene.claim(1)
     _, stranger = scene.writer_role("other")
@@ -197,6 +196,7 @@ def test_a_batch_reports_a_namespace_without_privileges(scene):
     assert (len(candidates(scene)), candidates(scene, stranger)) == (2, [])
 
 
+@pytest.mark.quick
 def test_a_depose_refuses_the_owners_open_transaction_and_is_logged(scene):
     make_table(scene.server)
     scene.claim(1)
@@ -217,6 +217,7 @@ def test_a_depose_refuses_the_owners_open_transaction_and_is_logged(scene):
     assert "\nLOG:  line" not in scene.server.log()
 
 
+@pytest.mark.quick
 @evicts
 @pytest.mark.parametrize("busy", [False, True], ids=["idle", "busy"])
 @pytest.mark.parametrize("text", [TAKE["campaign"], "fence_depose('n', {key})"],
@@ -239,6 +240,7 @@ def test_the_owner_is_evicted_for_a_successor_that_writes_its_row(scene, text, b
     assert rows(scene) == [(1, "corrected")]
 
 
+@pytest.mark.quick
 def test_a_depose_locks_a_key_without_a_record_unless_its_epoch_differs(scene):
     deposer, rival = scene.connect(), scene.connect()
     with deposer.transaction():
@@ -250,6 +252,7 @@ def test_a_depose_locks_a_key_without_a_record_unless_its_epoch_differs(scene):
         assert call(scene, rival, "fence_resign('n', {key}, {writer})") is True
 
 
+@pytest.mark.quick
 def test_a_depose_first_checks_an_earlier_assertion(scene):
     scene.claim(1)
     stale = scene.connect()
@@ -258,6 +261,7 @@ def test_a_depose_first_checks_an_earlier_assertion(scene):
     assert Background(call, scene, stale, "fence_depose('n', {key})").get() == "ZF001"
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("text", [TAKE["campaign"], "fence_depose('n', {key})"],
                          ids=["campaign", "depose"])
 def test_an_old_snapshot_cannot_take_the_key(scene, text):
@@ -267,6 +271,7 @@ def test_an_old_snapshot_cannot_take_the_key(scene, text):
     assert Background(call, scene, old, text).get() == "ZF012"
 
 
+@pytest.mark.quick
 def test_a_poll_shows_the_application_name_and_keeps_no_lock(scene):
     leader, standby = scene.connect("web:17"), scene.connect()
     assert call(scene, leader, TAKE["acquire"])["owned"]
@@ -278,7 +283,6 @@ def test_a_poll_shows_the_application_name_and_keeps_no_lock(scene):
                          " AND locktype = 'advisory'", by=standby) == 0
 
 
-@pytest.mark.slow
 def test_many_standbys_in_a_small_pool_hold_nothing_back(scene):
     table, user = f"beside_{scene.key}", scene.ask("SELECT session_user")
     scene.observer.execute(f"CREATE TABLE {table} AS SELECT generate_series(1, 1000) AS n")

@@ -10,8 +10,6 @@ from protected import make_table
 from scene import Background, evict, owner, wait_until
 from wire import SYNC, bind, call, execute, parse
 
-pytestmark = pytest.mark.with_asserts
-
 EVICT_AFTER = 0.3
 SETTINGS = ("-c fence.evict_after=300 -c fence.commit_wait=100"
             " -c log_lock_waits=on -c deadlock_timeout=50")
@@ -90,7 +88,6 @@ def test_the_acquirer_evicts_it_for_other_sessions_too(scene):
     assert Background(scene.ask, "SELECT 1 FROM pg_advisory_xact_lock(2)").get(10) == 1
 
 
-@pytest.mark.every_major
 @pytest.mark.parametrize("statements", [
     ["BEGIN", "SELECT 1/0", "SELECT"], ["BEGIN", "SAVEPOINT s", "SELECT 1/0", "SELECT", "SELECT"],
     ["BEGIN", "SELECT 1/0", "no statement"],

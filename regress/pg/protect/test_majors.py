@@ -5,7 +5,7 @@ from copies import outcome
 from protected import assert_sql, make_table, rows, update_sql, write
 from wire import FLUSH, SYNC, extended
 
-pytestmark = pytest.mark.every_major
+pytestmark = pytest.mark.every_build
 
 GENERATED = """
 CREATE TABLE plain(a int NOT NULL, k int NOT NULL GENERATED ALWAYS AS (a) STORED,

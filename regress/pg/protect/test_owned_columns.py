@@ -9,7 +9,7 @@ from app_scene import ON_BOTH_EDITIONS
 from pg.shared_table import PARTITIONED, PLAIN, shared_table  # noqa: F401
 from scene import owner
 
-pytestmark = [pytest.mark.every_major, pytest.mark.with_asserts, ON_BOTH_EDITIONS]
+pytestmark = ON_BOTH_EDITIONS
 
 STORED = "SELECT id, state, result::text FROM {t}"
 # What the table's owner prepares, and how the application then tries to change the owner's data.

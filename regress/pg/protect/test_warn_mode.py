@@ -7,8 +7,7 @@ from app_scene import ON_BOTH_EDITIONS
 from pg.shared_table import PARTITIONED, PLAIN, shared_table  # noqa: F401
 from scene import Background, wait_until
 
-pytestmark = [pytest.mark.every_major, pytest.mark.with_asserts, ON_BOTH_EDITIONS,
-              pytest.mark.expects_in_log("not_asserted")]
+pytestmark = [ON_BOTH_EDITIONS, pytest.mark.expects_in_log("not_asserted")]
 
 WARN = "SELECT fence_protect_mode('{t}', 'warn')"
 REFUSE = "SELECT fence_protect_mode('{t}', 'refuse')"

@@ -8,8 +8,6 @@ import pytest
 from scene import Background, code_of, owner, wait_until
 from wire import FLUSH, SYNC, Wire, extended
 
-pytestmark = pytest.mark.with_asserts
-
 SPACES = itertools.count(1)
 
 

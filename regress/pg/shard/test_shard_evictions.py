@@ -7,7 +7,7 @@ from pg.handovers import evicts, session
 from pg.leases import Space
 from scene import Background, owner, wait_until
 
-pytestmark = [pytest.mark.with_asserts, evicts]
+pytestmark = evicts
 
 NUMBERS = itertools.count(1)
 

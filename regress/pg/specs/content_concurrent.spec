@@ -1,7 +1,6 @@
 # M18: the writer stands in an open transaction after a trim, a put and a remove, when its
 # successor claims the key and does the same. The successor waits for nothing; the COMMIT is
 # refused, and what the successor did stands. M25: the same over a whole life of the key.
-# group: slow
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

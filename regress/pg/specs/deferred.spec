@@ -1,5 +1,6 @@
 # P6: deferred triggers run before the check at commit, so SET CONSTRAINTS cannot move
 # the check forward, and what a trigger appends during the commit is checked like the rest.
+# marks: quick
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

@@ -1,7 +1,6 @@
 # R19, R20, R21, R32: the holder of a record lock is at any point of a transaction when another of its
 # sessions gives the key back, and the next one gets it. Neither waits; what it has not committed by
 # then is refused. Its own release counts with its commit.
-# group: slow
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

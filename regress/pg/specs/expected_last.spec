@@ -1,6 +1,5 @@
 # Two appends of one owner that compare the end of the log come one after the other. The
 # one that waited and has lost its key meanwhile learns that, not something about the end.
-# group: slow
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

@@ -1,6 +1,5 @@
 # Grants and revokes come one after the other, and each sees what the one before it has
 # committed. Who asks for a right does not wait for them.
-# group: slow
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

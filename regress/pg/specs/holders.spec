@@ -1,6 +1,5 @@
 # fence_holders names who has asserted a key, and whether it still owns it. fence_drain waits
 # for those that do not, and for no others.
-# group: slow
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

@@ -1,6 +1,7 @@
 # P2, P5, M4: the writer stands between its last fenced statement and COMMIT when its
 # successor claims the key and writes the same idx. Neither waits; the COMMIT is refused,
 # and of the transaction nothing is kept.
+# marks: quick
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

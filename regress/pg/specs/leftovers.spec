@@ -1,6 +1,5 @@
 # What a frozen session of an earlier owner keeps from being removed counts in no later life of
 # the key, and before nothing that a later owner stores.
-# group: slow
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

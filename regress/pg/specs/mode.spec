@@ -1,7 +1,6 @@
 # The mode of a namespace changes while writers run: what was written under another mode is
 # not committed. In mode optional, writers with and without an epoch do not overlook each
 # other.
-# group: slow
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

@@ -1,6 +1,7 @@
 # P1, P3, P4: a snapshot from before the claim does not make a stale append good, and the
 # refusal is ZF001 at the call, not 40001. Caught and rolled back to a savepoint, it still
 # dooms the transaction.
+# marks: quick
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

@@ -1,5 +1,6 @@
 # Claims inside a transaction. Session o is the old owner (epoch 1), n claims epoch 2, r is a rival.
 # Nobody is ended here: txn/test_open_claims.py has the rules that depend on time.
+# marks: quick
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

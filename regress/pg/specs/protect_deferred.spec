@@ -1,6 +1,5 @@
 # P6 of protected tables: what deferred triggers write during the commit is judged like the rest, and
 # SET CONSTRAINTS brings only the triggers forward, not the check.
-# group: slow
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

@@ -1,5 +1,4 @@
 # The table is dropped while fence_protect and fence_unprotect wait for it.
-# group: slow
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

@@ -1,7 +1,6 @@
 # P2, P5, M4 of protected tables: between the last write of the owner and its COMMIT the key is
 # claimed. The claim does not wait, the COMMIT is refused, and nothing of it is kept. What the
 # successor writes to the same row (P44) waits for it, and finds the row as it was.
-# group: slow
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

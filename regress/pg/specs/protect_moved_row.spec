@@ -1,6 +1,5 @@
 # A statement that waits for a row finds it changed when it goes on. What counts is the key that the
 # row has then: here another owner's, though the statement still matches it.
-# group: slow
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

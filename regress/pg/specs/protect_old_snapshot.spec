@@ -1,7 +1,6 @@
 # P1, P3, P4, pain 12 of protected tables: a snapshot from before the claim makes no stale assertion
 # good, and the answer is ZF001 where the server would say 40001. Its own owner gets 40001 for a
 # row that the predecessor has changed since, as from any table.
-# group: slow
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

@@ -1,6 +1,5 @@
 # P64 (documented): a session that has asserted nothing may lock rows of a protected table, or all of
 # it, as the server lets it. That holds up who writes these rows; no claim, no append and no assertion.
-# group: slow
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

@@ -1,6 +1,5 @@
 # A publish does not wait for another session of the owner that is storing in the final
 # key: it holds the staged key, which somebody else may want to claim.
-# group: slow
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

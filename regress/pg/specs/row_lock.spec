@@ -1,6 +1,5 @@
 # M21: a statement that has appended and then waits for a row that somebody else holds. A
 # claim does not wait for it; it is refused when it commits. Alone or in a block.
-# group: slow
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

@@ -1,7 +1,6 @@
 # Two connections of one owner write the same idx: the second waits for the first one's
 # transaction, then it is a repeat, a conflict or the one that is stored. M19: a successor
 # waits for neither, and the waiting one is then refused.
-# group: slow
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

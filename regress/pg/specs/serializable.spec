@@ -1,5 +1,6 @@
 # M23: a SERIALIZABLE reader of the views that writes rows of its own, beside an append and
 # a claim. Neither fails with 40001 because of it, nor it because of them.
+# marks: quick
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

@@ -1,6 +1,5 @@
 # Between the last write under an asserted shard and its COMMIT the shard moves. The move does not
 # wait, the COMMIT is refused, and nothing of it is kept. P5, M17, L59 for shards.
-# group: slow
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

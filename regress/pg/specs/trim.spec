@@ -1,6 +1,5 @@
 # M24: no entry is acknowledged and then lies below a trim. One session of the owner trims
 # while another appends below what is trimmed.
-# group: slow
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

@@ -1,6 +1,5 @@
 # Claims of other keys, and M22: two transactions write two keys in opposite order. None
 # waits for another; those whose key was taken are refused, for one key as for both.
-# group: slow
 setup
 {
   DO $$ BEGIN PERFORM fence.fence_test_reset(); END $$;

@@ -1,4 +1,5 @@
 # Two sessions with the extension see each other's locks.
+# marks: quick
 setup { SELECT pg_advisory_unlock_all(); }
 session a
 step a_begin { BEGIN; }

@@ -9,6 +9,7 @@ from pgserver import Server
 from replica import Replica
 from scene import crash, wait_until
 
+NEW_INSTALLATION = True
 NUMBERS = itertools.count(1)
 PORTS = itertools.count(5440)
 

@@ -24,7 +24,8 @@ def test_a_job_that_appends_and_goes_on_does_not_block_a_successor():
 
 
 @pytest.mark.expects_in_log(CANCELLED_WAIT)
-@pytest.mark.parametrize("version", release.VERSIONS[1:])  # 0.1.0 has no policy quorum
+# 0.1.0 has no policy quorum.
+@pytest.mark.parametrize("version", release.marked(release.VERSIONS[1:]))
 def test_a_cancelled_wait_for_the_standby_ends_only_the_job(version):
     """On the catalog of a release. matrix/test_backends.py has the current one, and every call."""
     with Pair(conf={**CONF, "synchronous_commit": "local"}) as pair:

@@ -7,8 +7,6 @@ from copies import outcome
 from pgserver import Server
 from scene import Background, Scene, owner, wait_until
 
-pytestmark = pytest.mark.with_asserts
-
 A, B = owner(1), owner(2)
 TOKEN = "0000000000000002-0000000000000001-0000000000000008"
 # Between them they insert, update and delete in every table that is logged.

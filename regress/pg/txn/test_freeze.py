@@ -169,7 +169,6 @@ def test_zombie_that_loops_claims_does_not_block_the_owner(scene):  # P66
     scene.beside_refusals(scene.claim_sql(1), lambda: [scene.append(2, idx, by=by) for idx in range(400)])
 
 
-@pytest.mark.every_major
 @editions(pytest.mark.evict_after(1000), pytest.mark.expects_in_log("fence terminated process"))
 def test_a_paused_session_that_the_server_keeps_waking_is_evicted(scene):
     """As after DDL in another session, when every backend must update its caches."""

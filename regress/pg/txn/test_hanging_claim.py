@@ -4,8 +4,6 @@ import pytest
 from scene import Background, owner, wait_until
 from wire import FLUSH, SYNC, Wire, bind, execute, extended, parse, query
 
-pytestmark = pytest.mark.every_major
-
 PREPARE = "PREPARE TRANSACTION 'claim'"
 
 

@@ -6,8 +6,6 @@ import pytest
 from pgserver import TOP
 from scene import Background, Scene, wait_until
 
-pytestmark = [pytest.mark.every_major, pytest.mark.with_asserts]
-
 SOURCE = Path(__file__).parent / "late_callback/late_callback.c"
 WAIT = "SELECT pg_advisory_xact_lock_shared(1)"
 

@@ -10,8 +10,6 @@ from copies import outcome
 from protected import assert_sql, make_table, rows, update_sql, write
 from scene import Background, owner, wait_until
 
-pytestmark = pytest.mark.with_asserts
-
 
 def session(scene, *statements, evict_after="200ms"):
     connection = scene.connect(options=f"-c fence.evict_after={evict_after}")

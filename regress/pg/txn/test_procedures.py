@@ -3,8 +3,6 @@ import pytest
 from app_scene import ON_BOTH_EDITIONS
 from scene import Background, owner, wait_until
 
-pytestmark = [pytest.mark.every_major, pytest.mark.with_asserts]
-
 # What follows the end of the first transaction.
 BODIES = {"perform": "PERFORM {call}; {wait}",
           "expression": "IF {call} IS NULL THEN END IF; {wait}",

@@ -5,8 +5,6 @@ import pytest
 from scene import Background, owner, wait_until
 from wire import COPY_DONE, FLUSH, SYNC, Wire, bind, call, copy_data, execute, extended, parse, query
 
-pytestmark = pytest.mark.every_major
-
 BOUND = ["parse", "bind"]
 REFUSED = ["error ZF001", "ready I"]
 

@@ -3,8 +3,6 @@ return the same rows, and the view must not read many more pages."""
 import pytest
 from scene import owner
 
-pytestmark = pytest.mark.every_major
-
 # Loaded as a restore would, with the rows that trims, deletes and puts leave behind when another
 # transaction has locked them.
 FILL = """

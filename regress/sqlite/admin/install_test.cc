@@ -1,4 +1,5 @@
 // fence_install(), and what the installed file survives.
+// marks: quick
 #include "regress/sqlite/owned_log.h"
 
 namespace fence::test {

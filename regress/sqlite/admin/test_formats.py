@@ -12,6 +12,8 @@ from log_file import code_of
 from sqlite.every_call import FIXTURE, SCRIPT, contents, copy_of_fixture, every_call, plain, set_format
 from sqlite.fenced_process import IMPATIENT, PATIENT, Process
 
+pytestmark = pytest.mark.quick
+
 # What is made now in its place would prove nothing.
 SHA256 = "e45db84c8e531e4c7d198def9cbe660a8c7f0f76181c52c2eb0f43ab8b65e22c"
 

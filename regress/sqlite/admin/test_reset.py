@@ -7,6 +7,8 @@ import sqlite3
 import pytest
 from fenced_file import EPOCH, OTHER, OWNER, append_by_select, claim, connect, stored
 
+pytestmark = pytest.mark.quick
+
 RESET = "SELECT fence_test_reset()"
 GRANT = f"SELECT delegation_grant('files', 'k', '{OWNER}', 300000, 0, 'request')"
 REGISTER = f"SELECT executor_register('s', '{OWNER}', '{OWNER}', 'host:1')"

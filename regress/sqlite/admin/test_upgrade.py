@@ -11,6 +11,8 @@ from log_file import code_of
 from release import A, B
 from sqlite.every_call import contents, plain
 
+pytestmark = pytest.mark.quick
+
 each_release = pytest.mark.parametrize("version", release.VERSIONS)
 
 

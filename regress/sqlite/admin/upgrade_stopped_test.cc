@@ -1,5 +1,4 @@
 // An upgrade that SQLite cannot go through with leaves the file of format 1 as it was.
-// group: slow
 #include "regress/sqlite/failing_memory.h"
 #include "regress/sqlite/old_file.h"
 
@@ -88,7 +87,7 @@ INSTANTIATE_TEST_SUITE_P(Memory, MemoryAtUpgrade, ::testing::Bool(), [](const au
   return parameter.param ? "for_good" : "once";
 });
 
-// group: long
+// marks: long
 TEST_P(MemoryAtUpgrade, that_runs_out_is_that_error_and_leaves_no_transaction_open) {
   for (const bool old : {true, false}) {
     SCOPED_TRACE(old ? "old" : "new");

@@ -1,6 +1,5 @@
 // What somebody has done to a file of format 1 is to be seen after its upgrade as before: an
 // upgrade that made good what was wrong would hide it.
-// group: slow
 #include "regress/sqlite/old_file.h"
 
 namespace fence::test {

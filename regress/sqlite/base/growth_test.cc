@@ -1,6 +1,5 @@
 // What a call costs beside ten times as much state that it does not use. Steps of SQLite's virtual
 // machine and pages are counted, because count(*) reads a whole table in one step.
-// group: slow
 #include "regress/sqlite/key_calls.h"
 #include "regress/sqlite/lock_calls.h"
 

@@ -1,6 +1,5 @@
 // Numbers as SQLite binds them: taken exactly or refused, never wrapped, never
 // rounded (spec section 1; every number of every call).
-// group: slow
 #include <cmath>
 #include <limits>
 
@@ -112,7 +111,6 @@ const char* const refused_everywhere[] = {
 
 class Number : public OwnedLog {};
 
-// group: slow
 TEST_F(Number, that_is_not_whole_or_not_in_range_is_ZF010_wherever_it_stands) {
   for (const char* number : refused_everywhere) {
     for (const Hole& hole : holes) {

@@ -7,6 +7,8 @@ import pytest
 from fenced_file import EPOCH, OTHER, OWNER, append_by_insert, append_by_select, claim, stored
 from log_file import code_of
 
+pytestmark = pytest.mark.quick
+
 
 def other_journal_mode(connection):
     assert connection.execute("PRAGMA journal_mode").fetchone()[0] == "delete"

@@ -8,8 +8,6 @@ import pytest
 from fenced_file import EPOCH, OWNER, claim, stored
 from log_file import code_of
 
-pytestmark = pytest.mark.slow
-
 ACCEPTED = [
     (0, 0),
     (7, 7),

@@ -6,6 +6,8 @@ import json
 import pytest
 from fenced_file import TOP, connect
 
+pytestmark = pytest.mark.quick
+
 VECTORS = json.loads((TOP / "regress/conformance/vectors/ring_hash.json").read_text(encoding="utf-8"))
 SHARDS = sorted({vector["shards"] for vector in VECTORS["shards"]})
 

@@ -13,7 +13,8 @@ SHELL = shutil.which("sqlite3")
 LOAD = f".load {EXTENSION}"
 BOUND = 60  # seconds that one run of the shell may take
 
-pytestmark = pytest.mark.skipif(SHELL is None, reason="there is no sqlite3 shell here")
+pytestmark = [pytest.mark.quick,
+              pytest.mark.skipif(SHELL is None, reason="there is no sqlite3 shell here")]
 
 
 def run(arguments, text=None):

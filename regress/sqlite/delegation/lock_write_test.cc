@@ -1,4 +1,5 @@
 // Whoever would have a record lock, or keep one, without asking.
+// marks: quick
 #include <algorithm>
 #include <filesystem>
 

@@ -12,8 +12,6 @@ from log_file import code_of
 from program import wait_until
 from sqlite.fenced_process import BOUND, PATIENT, Process
 
-pytestmark = pytest.mark.slow
-
 LEASE_MS = 300000  # no lease lapses here unless a test says so
 
 

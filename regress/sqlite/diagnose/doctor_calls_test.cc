@@ -1,5 +1,4 @@
 // How fence_doctor is called: it looks in every state of a connection, and changes nothing.
-// group: slow
 #include <fstream>
 #include <iterator>
 #include <thread>
@@ -175,7 +174,7 @@ TEST_F(DoctorCall, says_nothing_of_a_writer_that_waits_for_its_own_reader) {
   EXPECT_OK(other, "COMMIT");
 }
 
-// group: long
+// marks: long
 TEST(DoctorMemory, that_runs_out_is_an_error_and_never_fewer_rows) {
   FailingMemory memory;
   Database db;

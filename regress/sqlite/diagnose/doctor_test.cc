@@ -1,6 +1,5 @@
 // fence_doctor on SQLite: a healthy file on a healthy connection gives no row; each weakness
 // gives its rows, with a repair that takes them away.
-// group: slow
 #include <sys/stat.h>
 
 #include <set>
@@ -58,7 +57,6 @@ void repair(Patient& patient, const Rows& rows, const Treatment& heal) {
 
 class Doctor : public ::testing::TestWithParam<DoctorCase> {};
 
-// group: slow sampled
 TEST_P(Doctor, names_the_weakness_and_its_repair_takes_it_away) {
   const DoctorCase& one = GetParam();
   Patient patient;

@@ -1,4 +1,5 @@
 // fence_repair(): what differs from what fence_install makes is made anew, and nothing else.
+// marks: quick
 #include "regress/sqlite/doctor_case.h"
 #include "regress/sqlite/failing_memory.h"
 
@@ -126,7 +127,7 @@ TEST_F(Repair, works_under_the_authorizer_and_every_limit) {
   EXPECT_EQ(patient.rows(), Rows{});
 }
 
-// group: long
+// marks: long
 TEST(RepairMemory, that_runs_out_changes_nothing_and_leaves_no_transaction_open) {
   for (const bool forever : {false, true}) {
     FailingMemory memory;

@@ -1,4 +1,5 @@
 // fence_verify names what was changed of shard spaces.
+// marks: quick
 #include "regress/sqlite/shard_calls.h"
 
 namespace fence::test {

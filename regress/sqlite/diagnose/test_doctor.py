@@ -11,8 +11,6 @@ import pytest
 from fenced_file import connect
 from program import Program
 
-pytestmark = pytest.mark.slow
-
 BOUND = 60  # seconds after which a wait has failed
 SHARED_MEMORY_WRITER = 120  # the byte of the -shm file that a writer locks in WAL mode
 

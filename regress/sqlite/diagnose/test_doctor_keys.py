@@ -3,10 +3,7 @@ long."""
 import contextlib
 import sqlite3
 
-import pytest
 from places import ON_SQLITE
-
-pytestmark = pytest.mark.slow
 
 
 @ON_SQLITE

@@ -1,6 +1,5 @@
 // fence_verify and the owner's next append after each attack that writes or destroys: DDL or
 // editing, without the extension or with its switches off.
-// group: slow
 #include <cstdio>
 #include <fstream>
 #include <iterator>

@@ -1,6 +1,5 @@
 // fence_verify finds no error in a file that was used as it should be, whatever the calls
 // were and however the file was copied.
-// group: slow
 #include "regress/sqlite/verified_file.h"
 
 namespace fence::test {

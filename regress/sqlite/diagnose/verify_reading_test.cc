@@ -1,5 +1,4 @@
 // How fence_verify reads: which keys, one snapshot, no lock, and any file whatever.
-// group: slow
 #include <set>
 
 #include "regress/sqlite/failing_memory.h"
@@ -51,7 +50,7 @@ TEST_F(VerifyReading, gives_its_rows_in_the_order_that_is_asked_for) {
 }
 
 // Any value of any type in any column: named, and never a crash.
-// group: long
+// marks: long
 TEST_F(VerifyReading, finds_every_value_of_every_column_that_was_changed) {
   const std::vector<Column> columns = {{"control", "format", false},
                                        {"control", "seal_key", false},
@@ -112,7 +111,7 @@ TEST_F(VerifyReading, finds_every_value_of_every_column_that_was_changed) {
 }
 
 // Whatever bytes the file has: rows or an error of SQLite, never a crash.
-// group: long
+// marks: long
 TEST_F(VerifyReading, survives_a_file_of_any_bytes) {
   {
     Database db(path, Setup::plain);

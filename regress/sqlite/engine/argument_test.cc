@@ -1,5 +1,4 @@
 // Names, writers, payloads and NULLs as they arrive: one clear error each (spec 1 and 2).
-// group: slow
 #include "regress/sqlite/owned_log.h"
 
 namespace fence::test {

@@ -1,7 +1,6 @@
 // A call that is cancelled, at whatever point, has stored all of its entries or
 // none, and leaves the connection as a plain statement would: in autocommit no
 // transaction stays open behind it.
-// group: slow
 #include "regress/sqlite/old_file.h"
 
 namespace fence::test {
@@ -245,7 +244,7 @@ TEST(CancelledClaims, stop_on_the_side_connection_too) {
   EXPECT_EQ(db.value("SELECT count(*) FROM oplog_metadata"), "0");
 }
 
-// group: long
+// marks: long
 TEST(CancelledInstall, is_over_and_has_made_everything_or_nothing) {
   for (const How how : {How::by_handler, How::once, How::by_interrupt}) {
     SCOPED_TRACE(name_of(how));
@@ -267,7 +266,7 @@ TEST(CancelledInstall, is_over_and_has_made_everything_or_nothing) {
   }
 }
 
-// group: long
+// marks: long
 TEST(CancelledUpgrade, is_over_and_has_changed_everything_or_nothing) {
   const TemporaryDirectory directory;
   const std::string path = copy_of_old_file(directory.file("fence.db"));

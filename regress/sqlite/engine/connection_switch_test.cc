@@ -1,6 +1,5 @@
 // Switches of the connection: what an application can turn on and off between
 // itself and the file.
-// group: slow
 #include "regress/sqlite/scene.h"
 
 namespace fence::test {

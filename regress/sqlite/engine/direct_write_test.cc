@@ -1,5 +1,4 @@
 // Plain SQL on Fence's tables, with and without the extension.
-// group: slow
 #include "regress/sqlite/scene.h"
 
 namespace fence::test {

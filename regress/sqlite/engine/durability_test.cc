@@ -1,7 +1,6 @@
 // A claim is on the disk when it returns, whatever PRAGMA synchronous says: one
 // that a power cut takes back would let the old owner write again. Everything
 // else keeps the application's setting.
-// group: slow
 #include <fstream>
 
 #include "regress/sqlite/counting_vfs.h"

@@ -1,5 +1,4 @@
 // The guard function replaced, removed or asked by somebody else.
-// group: slow
 #include "regress/sqlite/scene.h"
 
 namespace fence::test {

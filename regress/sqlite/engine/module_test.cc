@@ -1,4 +1,5 @@
 // Fence's modules replaced, dropped, loaded again and borrowed.
+// marks: quick
 #include "regress/sqlite/scene.h"
 
 namespace fence::test {

@@ -1,4 +1,5 @@
 // On which files Fence gives its promise, and what it says on the others.
+// marks: quick
 #include "regress/sqlite/harness.h"
 
 namespace fence::test {

@@ -9,8 +9,6 @@ from fenced_file import OTHER, OWNER, connect
 from program import wait_until
 from sqlite.every_call import contents, plain
 
-pytestmark = pytest.mark.slow
-
 TAKE = f"SELECT fence_campaign('n', 'k', '{OWNER}', 3600000, 'a')"
 RELEASE = f"SELECT fence_resign('n', 'k', '{OWNER}')"
 DEPOSE = "SELECT fence_depose('n', 'k')"

@@ -61,6 +61,7 @@ def acquired(process):
     return int(owner["epoch"]), owner["writer"]
 
 
+@pytest.mark.quick
 def test_waiters_block_nobody_and_are_served_in_order(db, queue_up):
     first, second, third = queue_up(), queue_up("BEGIN", "SAVEPOINT s"), queue_up()
     renew(db)
@@ -75,6 +76,7 @@ def test_waiters_block_nobody_and_are_served_in_order(db, queue_up):
     assert last_place(db) == 0
 
 
+@pytest.mark.quick
 def test_the_next_waiter_gets_the_key_after_a_kill_and_after_a_rollback(db, queue_up):
     killed, undone, last = queue_up(), queue_up("BEGIN"), queue_up()
     killed.kill()
@@ -124,14 +126,12 @@ def overtake(rival):
     return json.loads(owner)["epoch"], json.loads(owner)["writer"]
 
 
-@pytest.mark.slow
 def test_a_waiter_that_is_overtaken_after_it_has_stored_its_turn_waits_on(path, rival):
     owner = []
     assert acquire_after_begin(path, (HAS_TURN, lambda: owner.extend(overtake(rival))),
                                (POLLS, lambda: release(rival, *owner))) == EPOCH + 2
 
 
-@pytest.mark.slow
 def test_a_waiter_that_finds_the_write_lock_taken_waits_on(path, rival):
     owner, polled = [], threading.Event()
 
@@ -149,7 +149,6 @@ def test_a_waiter_that_finds_the_write_lock_taken_waits_on(path, rival):
         assert waiting.result() == EPOCH + 2
 
 
-@pytest.mark.slow
 def test_only_in_wal_mode_is_a_waiter_overtaken_just_before_it_locks(db, path, rival):
     """With a rollback journal the rival's commit is busy, and Python drops that error."""
     if db.execute("PRAGMA journal_mode").fetchone() == ("wal",):
@@ -159,7 +158,6 @@ def test_only_in_wal_mode_is_a_waiter_overtaken_just_before_it_locks(db, path, r
         assert acquire_after_begin(path, (LOCKS, lambda: overtake(rival))) == EPOCH + 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("db", ["wal"], indirect=True)
 def test_a_waiter_that_is_slow_to_lock_is_not_refused_for_a_killed_one(db, path, queue_up):
     """After such a delay, a connection no longer knows that the lock was free for the other."""
@@ -168,6 +166,7 @@ def test_a_waiter_that_is_slow_to_lock_is_not_refused_for_a_killed_one(db, path,
     assert acquire_after_begin(path, (LOCKS, lambda: time.sleep(0.3))) == EPOCH + 1
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("call", ["fence_campaign('n', 'k', ?)", "fence_once('n', 'k', ?, 1)"])
 def test_an_old_writer_is_told_that_its_frozen_successor_locks_the_file(open_file, call):
     """Nobody can be evicted, but the old writer's polls do not pass for a lost campaign."""
@@ -182,6 +181,7 @@ def test_an_old_writer_is_told_that_its_frozen_successor_locks_the_file(open_fil
     assert json.loads(owner.execute(f"SELECT {call}", (OWNER,)).fetchone()[0])["owned"]
 
 
+@pytest.mark.quick
 def test_one_statement_dequeues_and_acquires_with_the_default_settings(open_file):
     db = open_file()
     db.executescript("INSERT INTO work VALUES (7)")
@@ -193,6 +193,7 @@ def test_one_statement_dequeues_and_acquires_with_the_default_settings(open_file
         assert open_file().execute(state).fetchone() == expected
 
 
+@pytest.mark.quick
 def test_a_renewal_does_not_lock_an_attached_file(open_file, path):
     db, other = open_file(timeout=0), path.with_name("other.db")
     db.execute("ATTACH ? AS other", (str(other),))
@@ -203,12 +204,14 @@ def test_a_renewal_does_not_lock_an_attached_file(open_file, path):
         release(db)
 
 
+@pytest.mark.quick
 def test_fence_is_installed_beside_an_attached_file():
     with contextlib.closing(connect(":memory:")) as db:
         db.execute("ATTACH ':memory:' AS other")
         db.execute("SELECT fence_install()")
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("statements, tail, why", [
     ("", " FROM sqlite_schema", "has already used the file"),
     ("BEGIN IMMEDIATE", "", "has already used the file"),
@@ -221,6 +224,7 @@ def test_a_call_that_cannot_wait_says_why(db, statements, tail, why):
         db.execute("SELECT fence_acquire('n', 'k')" + tail)
 
 
+@pytest.mark.quick
 def test_the_second_connection_follows_the_callers_pragmas(db, path):
     """A refused wait writes only through that connection."""
     wal = db.execute("PRAGMA journal_mode").fetchone() == ("wal",)
@@ -235,6 +239,7 @@ def test_the_second_connection_follows_the_callers_pragmas(db, path):
         assert path.with_name(f"{path.name}-journal").exists()
 
 
+@pytest.mark.quick
 def test_the_second_connection_is_opened_once_and_closed_with_the_first(path):
     with contextlib.closing(connect(path, isolation_level=None)) as db:
         db.executescript("PRAGMA journal_mode = WAL; BEGIN; SELECT fence_acquire('n', 1); COMMIT")
@@ -249,6 +254,7 @@ def shared(path):
                                       timeout=BOUND, check_same_thread=False))
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("call", [
     f"fence_acquire('n', 'k', 0, {1000 * BOUND})",
     f"delegation_grant('n', 'k', '{OTHER}', 30000, 30000)"], ids=["lease", "lock"])
@@ -264,6 +270,7 @@ def test_a_waiter_outlasts_a_neighbours_lock_in_a_shared_cache(db, path, call):
         assert waiting.result()
 
 
+@pytest.mark.quick
 def test_waiters_in_a_shared_cache_are_all_served(db, path):
     with shared(path) as a, shared(path) as b, shared(path) as c, ThreadPoolExecutor() as pool:
         sql = f"SELECT fence_acquire('n', 'k', 0, {1000 * BOUND})"
@@ -274,6 +281,7 @@ def test_waiters_in_a_shared_cache_are_all_served(db, path):
         assert sorted(json.loads(one.result()[0])["epoch"] for one in waiting) == ["6", "7", "8"]
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("db", ["wal"], indirect=True)
 @pytest.mark.parametrize("call", ["SELECT fence_check", "BEGIN; SELECT oplog_metadata_upsert"])
 def test_a_neighbours_snapshot_in_a_shared_cache_hides_no_takeover(db, path, call):
@@ -285,6 +293,7 @@ def test_a_neighbours_snapshot_in_a_shared_cache_hides_no_takeover(db, path, cal
         rows.close()
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("loaded, code", [(True, "ZF016"), (False, "ZF012")])
 def test_a_lease_holds_after_the_files_folder_is_renamed(path, loaded, code):
     folder = path.parent / "before"
@@ -303,6 +312,7 @@ def test_a_lease_holds_after_the_files_folder_is_renamed(path, loaded, code):
                 rival.executescript("BEGIN IMMEDIATE; SELECT fence_acquire('n', 'k')")
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("takeover", [
     "fence_acquire('n', 'new')", "try_fence_acquire('n', 'new', 1000, 1000)",
     f"fence_campaign('n', 'new', '{OTHER}')", f"oplog_metadata_upsert('n', 'new', 9, '{OTHER}')"])

@@ -23,7 +23,7 @@ import tempfile
 import pytest
 import variant
 from commands import succeed
-from gtest_cases import GROUP
+from gtest_cases import MARKS
 from pgserver import TOP
 
 pytestmark = pytest.mark.long
@@ -133,7 +133,7 @@ def test_the_cpp_tests_pass_with_the_newest_sqlite():
     home = variant.built("newest")
     prepare(home)
     long = [f"*{suite}.{case}*" for path in (TOP / "regress/sqlite").rglob("*.cc")  # they take minutes
-            for group, suite, case in GROUP.findall(path.read_text()) if "long" in group]
+            for group, suite, case in MARKS.findall(path.read_text()) if "long" in group]
     succeed(variant.built("regress/sqlite"), "--gtest_brief=1", f"--gtest_filter=-Scale.*:{':'.join(long)}",
             env=dict(os.environ, LD_LIBRARY_PATH=str(home), FENCE_SQLITE_VERSION=version_of(home)))
 

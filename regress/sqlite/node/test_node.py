@@ -8,8 +8,6 @@ import variant
 from commands import succeed
 from node_modules import node_path
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.mark.parametrize("name", ["connection", "dooming", "values"])
 def test_node(name):

@@ -1,4 +1,5 @@
 // fenced_append_many and fence_blobs: the fast batch (spec 2.1).
+// marks: quick
 #include "regress/sqlite/key_calls.h"
 
 namespace fence::test {

@@ -1,5 +1,4 @@
 // Fence's own calls, by the zombie and from places where they do not belong.
-// group: slow
 #include "regress/sqlite/scene.h"
 
 namespace fence::test {

@@ -1,4 +1,5 @@
 // fenced_delete and fenced_drop_prefix: cancellation, a full disk, tampering and old snapshots.
+// marks: quick
 #include "regress/sqlite/key_calls.h"
 
 namespace fence::test {

@@ -1,4 +1,5 @@
 // Attacks on what keys live on: values, modes, floors, deleted and ownerless records.
+// marks: quick
 #include "regress/sqlite/scene.h"
 
 namespace fence::test {

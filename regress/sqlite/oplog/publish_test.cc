@@ -1,4 +1,5 @@
 // fenced_publish: a staged log gets its final name, for exactly one of many.
+// marks: quick
 #include <thread>
 
 #include "regress/sqlite/key_calls.h"

@@ -1,6 +1,5 @@
 // The arguments of fence_assert and fence_assert_many as programs bind them. The cases that
 // PostgreSQL has as well are in conformance/protect_assert.sql.
-// group: slow
 #include "regress/sqlite/failing_memory.h"
 #include "regress/sqlite/owned_log.h"
 #include "regress/sqlite/protected_table.h"

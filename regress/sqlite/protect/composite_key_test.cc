@@ -1,4 +1,5 @@
 // fence_key(column, …) with what SQLite can bind, and where it may be called from.
+// marks: quick
 #include <set>
 
 #include "regress/sqlite/failing_memory.h"

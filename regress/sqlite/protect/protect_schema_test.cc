@@ -1,6 +1,5 @@
 // What becomes of a protection when the table changes, in this connection or another one, and in
 // transactions that are rolled back.
-// group: slow
 #include "regress/sqlite/protected_table.h"
 
 namespace fence::test {

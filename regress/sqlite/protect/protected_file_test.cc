@@ -1,6 +1,5 @@
 // Protected tables of files that are attached, shared or copied, under the switches of a
 // connection, and without the extension.
-// group: slow
 #include <filesystem>
 
 #include "regress/sqlite/protected_scene.h"

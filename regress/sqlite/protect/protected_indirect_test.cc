@@ -1,6 +1,5 @@
 // Rows of a protected table that change by something else than a statement on that table: foreign
 // keys, triggers and views of the application, and interfaces that need no SQL.
-// group: slow
 #include <algorithm>
 
 #include "regress/sqlite/protected_scene.h"

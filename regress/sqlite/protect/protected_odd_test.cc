@@ -1,6 +1,5 @@
 // Odd input of protected tables: very long and very many names, JSON that is none, low limits of
 // the connection, and memory that runs out.
-// group: slow
 #include <filesystem>
 
 #include "regress/sqlite/failing_memory.h"

@@ -1,4 +1,5 @@
 // DDL on a protected table: what it opens, and that the next assertion notices.
+// marks: quick
 #include "regress/sqlite/protected_scene.h"
 
 namespace fence::test {

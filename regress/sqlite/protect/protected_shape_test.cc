@@ -1,6 +1,5 @@
 // Protected tables of every shape: how rows are numbered, what is unique and compared how, and
 // what things are called.
-// group: slow
 #include "regress/sqlite/protected_scene.h"
 
 namespace fence::test {

@@ -1,4 +1,5 @@
 // What was remembered of a schema that was rolled back.
+// marks: quick
 #include "regress/sqlite/protected_scene.h"
 
 namespace fence::test {

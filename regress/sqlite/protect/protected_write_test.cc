@@ -1,6 +1,5 @@
 // Every kind of statement on a protected table: without an assertion, with a stale one, with that
 // of another row, and with all that it needs.
-// group: slow
 #include "regress/sqlite/protected_scene.h"
 
 namespace fence::test {

@@ -5,6 +5,8 @@ import json
 import pytest
 from fenced_file import TOP, connect
 
+pytestmark = pytest.mark.quick
+
 VECTORS = json.loads((TOP / "regress/conformance/vectors/fence_key.json").read_text(encoding="utf-8"))
 
 

@@ -4,6 +4,8 @@ import sqlite3
 import pytest
 from fenced_file import EPOCH, OTHER, OWNER, steps
 
+pytestmark = pytest.mark.quick
+
 KEY = f"'n', 'k', {EPOCH}, '{OWNER}'"
 PROTECT = """SELECT fence_protect('work', 'n', '["step"]')"""
 CALLS = {

@@ -9,6 +9,8 @@ import pytest
 from fenced_file import OTHER, OWNER, connect
 from sqlite.fenced_process import IMPATIENT
 
+pytestmark = pytest.mark.quick
+
 ASSERT = "sql SELECT fence_assert('n', 'k', {}, '{}')"
 A_ASSERTS = ASSERT.format(5, OWNER)
 B_ASSERTS = ASSERT.format(6, OTHER)

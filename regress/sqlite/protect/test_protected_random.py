@@ -11,8 +11,6 @@ import sqlite3
 import pytest
 from fenced_file import OTHER, OWNER, claim, connect
 
-pytestmark = pytest.mark.slow
-
 STATEMENTS = 80
 VALUES = ["1", "2", "3", "4", "5", "0", "-2", "NULL", "'1'", "3.0"]
 OWNERS = ["'mine'"] * 5 + ["'theirs'"] * 2 + ["'MINE'"]
@@ -108,7 +106,6 @@ def owned(left):
 
 @pytest.mark.parametrize("inserts", [None, "owner", "anyone"])
 @pytest.mark.parametrize("seed", range(12))
-@pytest.mark.sampled
 def test_random_statements_change_rows_of_asserted_keys_only(path, seed, inserts):
     rng = random.Random(seed)
     guarded = connect(path, isolation_level=None)

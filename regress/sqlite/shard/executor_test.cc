@@ -1,4 +1,5 @@
 // executor_register, executor_renew, shard_release, executor_deregister, shard_rebalance.
+// marks: quick
 #include "regress/sqlite/counting_vfs.h"
 #include "regress/sqlite/shard_calls.h"
 

@@ -9,6 +9,8 @@ import pytest
 from fenced_file import connect
 from program import Program, wait_until
 
+pytestmark = pytest.mark.quick
+
 SHARDS = 12
 LEASE_MS = 1500
 

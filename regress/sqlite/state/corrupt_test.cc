@@ -1,6 +1,5 @@
 // A stored value that cannot be is ZF019: reported, never used, never taken for a
 // fence (L17). Somebody without the extension has written past the triggers.
-// group: slow
 #include <filesystem>
 
 #include "regress/sqlite/owned_log.h"

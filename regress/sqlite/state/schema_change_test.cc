@@ -1,4 +1,5 @@
 // DDL on Fence's tables and triggers by a connection that has the extension.
+// marks: quick
 #include "regress/sqlite/scene.h"
 
 namespace fence::test {

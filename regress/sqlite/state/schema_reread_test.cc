@@ -3,7 +3,6 @@
 // know to be a shadow table (DEFENSIVE is on), so what they know at that moment
 // decides whether the file can be used at all; and a table that they do not know
 // to be one takes direct writes, up to the triggers.
-// group: slow
 #include "regress/sqlite/harness.h"
 
 namespace fence::test {

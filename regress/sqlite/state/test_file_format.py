@@ -8,6 +8,8 @@ import fenced_file
 import pytest
 from sqlite.state.format_reader import described_tables, number, siphash128, text
 
+pytestmark = pytest.mark.quick
+
 WRITER = "5f0c3d52-8c1e-4b0e-9d0a-3d1f6c2b7e11"
 ZEROS = bytes(16)
 

@@ -13,6 +13,8 @@ import pytest
 from fenced_file import connect
 from sqlite.state.format_reader import described_tables, number, siphash128, text
 
+pytestmark = pytest.mark.quick
+
 HOLDER = "5f0c3d52-8c1e-4b0e-9d0a-3d1f6c2b7e11"
 COLUMNS = {  # in the order in which they are sealed, behind the number of the kind
     "life": (10, "incarnation counter clean began_ms boot file"),

@@ -6,8 +6,6 @@ import pytest
 import variant
 from commands import succeed
 
-pytestmark = pytest.mark.slow
-
 ASK = """
 import json, sqlite3, sys
 db = sqlite3.connect(sys.argv[2], isolation_level=None)

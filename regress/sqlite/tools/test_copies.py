@@ -98,8 +98,8 @@ def filled(path):
 
 
 @pytest.mark.parametrize("way", [
-    by_iterdump, pytest.param(by_newer_iterdump, marks=pytest.mark.slow),
-    by_dump, by_dump_with_crlf, by_backup, by_vacuum_into])
+    by_newer_iterdump, *(pytest.param(way, marks=pytest.mark.quick) for way in (
+        by_iterdump, by_dump, by_dump_with_crlf, by_backup, by_vacuum_into))])
 def test_a_copy_is_whole_and_fenced(source, tmp_path, way):
     way(source, tmp_path / "copy.db")
     with opened(tmp_path / "copy.db") as copy:
@@ -121,6 +121,7 @@ def copy_schema(path, target, *options):
     subprocess.run(["sqlite3", *options, target], input=schema, text=True, capture_output=True)
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("options", [[], ["-cmd", f".load {EXTENSION}"]], ids=["plain", "loaded"])
 def test_a_schema_only_copy_works_after_fence_install(source, path, tmp_path, options):
     copy_schema(path, tmp_path / "copy.db", *options)
@@ -139,6 +140,7 @@ def test_a_schema_only_copy_works_after_fence_install(source, path, tmp_path, op
         assert_protects(copy, 1, OWNER)
 
 
+@pytest.mark.quick
 def test_so_does_one_of_0_1_0_whose_tables_are_protected_again(tmp_path):
     copy_schema(shutil.copy(release.SQLITE / "0.1.0.db", tmp_path), tmp_path / "copy.db")
     with opened(tmp_path / "copy.db") as copy:
@@ -148,7 +150,6 @@ def test_so_does_one_of_0_1_0_whose_tables_are_protected_again(tmp_path):
         assert copy.execute(left).fetchone()[0] > 0
 
 
-@pytest.mark.slow
 def test_a_test_reset_completes_a_schema_only_copy(source, path, tmp_path):
     copy_schema(path, tmp_path / "test.db")
     with opened(tmp_path / "test.db") as copy:
@@ -157,6 +158,7 @@ def test_a_test_reset_completes_a_schema_only_copy(source, path, tmp_path):
         assert_protects(copy, 1, OWNER)
 
 
+@pytest.mark.quick
 def test_a_file_that_lost_only_its_control_row_is_not_taken_for_a_copy(source, path, tmp_path):
     damaged = shutil.copy(path, tmp_path / "damaged.db")
     succeed("sqlite3", damaged, "DROP TRIGGER fence_control_delete; DELETE FROM fence_control_v1")
@@ -164,6 +166,7 @@ def test_a_file_that_lost_only_its_control_row_is_not_taken_for_a_copy(source, p
         assert_refused(db, "ZF020", "SELECT fence_install()")
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("trigger", ["fence_oplog_delete", "fence_p_job_delete"])
 @pytest.mark.parametrize("pattern, replacement, is_damage", [
     (r"\sBEGIN\s", "\r\n\t BEGIN -- it's the same\r\n", False),

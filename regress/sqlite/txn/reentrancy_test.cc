@@ -1,6 +1,5 @@
 // SQL that runs inside other SQL: functions, triggers and handlers of the
 // application, and Fence's own statements in the hands of the application.
-// group: slow
 #include "regress/sqlite/scene.h"
 
 namespace fence::test {

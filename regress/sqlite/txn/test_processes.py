@@ -9,6 +9,8 @@ import pytest
 from fenced_file import EPOCH, OTHER, OWNER, connect
 from sqlite.fenced_process import IMPATIENT, assert_superseded
 
+pytestmark = pytest.mark.quick
+
 
 @pytest.fixture(name="wal")
 def wal_file(path):

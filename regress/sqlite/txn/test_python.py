@@ -46,6 +46,7 @@ def assert_refused_and_over(connection, failed):
     assert (steps(connection), stored(connection)) == ([9], [1])
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("commit", COMMITS)
 @pytest.mark.parametrize("isolation_level", ["", "IMMEDIATE"])
 def test_swallowed_refusal_fails_the_commit(open_file, append, commit, isolation_level):
@@ -61,6 +62,7 @@ def test_swallowed_refusal_fails_the_commit(open_file, append, commit, isolation
     assert_refused_and_over(connection, failed)
 
 
+@pytest.mark.quick
 def test_swallowed_refusal_fails_the_end_of_a_with_block(open_file, append):
     connection = open_file()
 
@@ -72,6 +74,7 @@ def test_swallowed_refusal_fails_the_end_of_a_with_block(open_file, append):
     assert_refused_and_over(connection, failed)
 
 
+@pytest.mark.quick
 def test_refusal_that_is_not_swallowed_leaves_the_with_block(open_file, append):
     connection = open_file()
 
@@ -85,6 +88,7 @@ def test_refusal_that_is_not_swallowed_leaves_the_with_block(open_file, append):
     assert (steps(connection), stored(connection)) == ([], [])
 
 
+@pytest.mark.quick
 def test_claim_in_the_implicit_transaction_is_committed_with_it(open_file):
     connection = open_file()
     append_by_insert(connection, EPOCH, 1)
@@ -95,6 +99,7 @@ def test_claim_in_the_implicit_transaction_is_committed_with_it(open_file):
     assert stored(open_file()) == [1, 2]
 
 
+@pytest.mark.quick
 def test_select_form_before_any_dml_is_a_transaction_of_its_own(open_file):
     connection = open_file()
     assert swallow(append_by_select, connection) == "ZF001"
@@ -106,6 +111,7 @@ def test_select_form_before_any_dml_is_a_transaction_of_its_own(open_file):
     assert steps(connection) == [1]
 
 
+@pytest.mark.quick
 def test_select_form_before_any_dml_is_durable_at_once(open_file):
     connection = open_file()
     append_by_select(connection, EPOCH, 1)
@@ -113,6 +119,7 @@ def test_select_form_before_any_dml_is_durable_at_once(open_file):
     assert stored(open_file()) == [1]
 
 
+@pytest.mark.quick
 def test_insert_form_opens_the_transaction_that_it_dooms(open_file):
     connection = open_file()
     assert swallow(append_by_insert, connection) == "ZF001"
@@ -125,6 +132,7 @@ def test_insert_form_opens_the_transaction_that_it_dooms(open_file):
     assert_refused_and_over(connection, failed)
 
 
+@pytest.mark.quick
 def test_rollback_ends_a_doomed_transaction_without_an_error(open_file, append):
     connection = open_file()
     connection.execute("INSERT INTO work VALUES (1)")
@@ -139,6 +147,7 @@ def test_rollback_ends_a_doomed_transaction_without_an_error(open_file, append):
     assert (steps(connection), stored(connection)) == ([2], [1])
 
 
+@pytest.mark.quick
 def test_executemany_stores_all_rows_in_one_transaction(open_file):
     connection = open_file()
     connection.executemany(INSERT, [("k", EPOCH, OWNER, idx, b"x") for idx in (1, 2, 3)])
@@ -148,6 +157,7 @@ def test_executemany_stores_all_rows_in_one_transaction(open_file):
     assert stored(open_file()) == [1, 2, 3]
 
 
+@pytest.mark.quick
 def test_executemany_with_a_stale_row_stores_none(open_file):
     connection = open_file()
     claim(connection, 1, key="later")
@@ -163,6 +173,7 @@ def test_executemany_with_a_stale_row_stores_none(open_file):
     assert_refused_and_over(connection, failed)
 
 
+@pytest.mark.quick
 def test_executemany_in_autocommit_commits_row_by_row(open_file):
     connection = open_file(isolation_level=None)
     rows = [("k", epoch, OWNER, idx, b"x") for epoch, idx in ((EPOCH, 1), (STALE, 2), (EPOCH, 3))]
@@ -174,7 +185,6 @@ def test_executemany_in_autocommit_commits_row_by_row(open_file):
     assert stored(connection) == [1], "each row is a statement and a transaction of its own"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("form", FORMS)
 def test_mode_without_autocommit_wants_a_begin_after_a_refused_commit(path, form):
     python = variant.built("python/bin/python3")
@@ -196,6 +206,7 @@ def connection_with_jobs(open_file, request):
     return connection
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
 @pytest.mark.parametrize("call", ["fence_acquire('jobs', 1, 0)",
                                   f"fence_assert('n', 'k', {EPOCH}, '{OWNER}')"],
@@ -209,11 +220,13 @@ def test_a_loop_over_a_query_outlives_the_first_transactions(looping, call, end)
     assert seen == [1, 2, 3, 4]
 
 
+@pytest.mark.quick
 def test_the_first_call_does_not_abort_its_own_statement(looping):
     looping.execute(f"INSERT INTO done SELECT fence_acquire('jobs', step) FROM ({JOBS})")
     assert looping.execute("SELECT count(*) FROM fence_leases").fetchone() == (4,)
 
 
+@pytest.mark.quick
 def test_a_refusal_in_such_a_loop_fails_the_commit(looping):
     rows = looping.execute(JOBS)
     looping.execute("BEGIN")
@@ -224,6 +237,7 @@ def test_a_refusal_in_such_a_loop_fails_the_commit(looping):
     assert rows.fetchall() == [(1,), (2,), (3,), (4,)]
 
 
+@pytest.mark.quick
 def test_an_assertion_in_such_a_loop_takes_no_lock(open_file):
     open_file().executescript("INSERT INTO work VALUES (1), (2), (3)")
     connection = open_file()
@@ -234,6 +248,7 @@ def test_an_assertion_in_such_a_loop_takes_no_lock(open_file):
     assert len(rows.fetchall()) == 3
 
 
+@pytest.mark.quick
 def test_rolling_back_the_savepoint_that_began_the_transaction_ends_the_doom(open_file):
     connection = open_file(isolation_level=None)
     connection.execute("SAVEPOINT a")
@@ -247,6 +262,7 @@ def test_rolling_back_the_savepoint_that_began_the_transaction_ends_the_doom(ope
     assert steps(open_file()) == [2]
 
 
+@pytest.mark.quick
 def test_a_failed_statement_keeps_its_call_until_the_rollback(open_file):
     """SQLite has no statement journal for a single row. docs/guide/drivers.md gives the cure."""
     connection = open_file()
@@ -258,6 +274,7 @@ def test_a_failed_statement_keeps_its_call_until_the_rollback(open_file):
     assert connection.execute("SELECT key FROM fence_leases").fetchall() == []
 
 
+@pytest.mark.quick
 @pytest.mark.skipif(sqlite3.sqlite_version_info < (3, 35), reason="MATERIALIZED needs SQLite 3.35")
 def test_a_subquery_runs_its_call_for_each_use_unless_it_is_materialized(open_file):
     sql = ("WITH one(owner) AS {} (SELECT fence_acquire('jobs', ?, 0) FROM work)"

@@ -10,7 +10,7 @@ import pytest
 import variant
 from commands import succeed
 
-pytestmark = pytest.mark.fuzz
+pytestmark = pytest.mark.long("fuzz")
 
 
 @pytest.mark.parametrize("name", sorted(path.stem for path in Path(__file__).parent.glob("*.cc")))

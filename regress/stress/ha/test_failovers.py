@@ -15,7 +15,7 @@ from stress.soak import is_unexpected
 DIVERGED = ("requested starting point .* is not in this server's history",
             "This server's history forked from timeline", "STATEMENT:  START_REPLICATION")
 
-pytestmark = [pytest.mark.ha, pytest.mark.expects_in_log(*DIVERGED), pytest.mark.skipif(
+pytestmark = [pytest.mark.long("ha"), pytest.mark.expects_in_log(*DIVERGED), pytest.mark.skipif(
     not (shutil.which("patroni") and shutil.which("etcd") and pooler.PROGRAM),
     reason="Patroni, etcd or pgbouncer is not installed; run scripts/deps ha")]
 

@@ -2,6 +2,7 @@
 import shutil
 import sys
 
+import gate
 import variant
 from commands import run
 
@@ -32,3 +33,11 @@ def assert_noticed(client, rule, tmp_path, python=sys.executable):
     assert text.count(intact) == 1
     path.write_text(text.replace(intact, broken))
     assert status() == 1
+
+
+def assert_in_gate(witnesses):
+    """Takes pairs of a client and its test. The gate may play a scene on another engine than the
+    mutant does, and with another driver of that language."""
+    assert gate.left_out(
+        (f"client/{tests}", selection.replace("{client}-postgresql", client.removesuffix("_pq")))
+        for client, (tests, selection) in witnesses) == []

@@ -1,9 +1,7 @@
 """Removes one condition at a time under which a client must not claim its key after a failover.
 A test must then fail. docs/operations/failover.md has the conditions."""
 import pytest
-from stress.mutations.patched_client import assert_noticed
-
-pytestmark = pytest.mark.mutations
+from stress.mutations.patched_client import assert_in_gate, assert_noticed
 
 
 def scene(name):
@@ -62,6 +60,11 @@ RULES = {
 }
 
 
+@pytest.mark.long("mutants")
 @pytest.mark.parametrize("client, rule", [(one, rule) for one in RULES for rule in RULES[one]])
 def test_a_removed_condition_is_noticed(client, rule, tmp_path):
     assert_noticed(client, RULES[client][rule], tmp_path)
+
+
+def test_the_gate_runs_every_witness():
+    assert_in_gate((client, rule[-1]) for client in RULES for rule in RULES[client].values())

@@ -4,11 +4,10 @@ import subprocess
 import sys
 from pathlib import Path
 
+import gate
 import pytest
 from commands import BUILD, make_variable, run, succeed
 from gtest_cases import client_server
-
-pytestmark = pytest.mark.mutations
 
 TOP = Path(__file__).resolve().parents[3]
 
@@ -124,6 +123,7 @@ def write_mutant(folder, file, intact, broken, path):
                             for one in sorted(original.parent.glob("*.cc"))))
 
 
+@pytest.mark.long("mutants")
 @pytest.mark.parametrize("rule", RUN_RULES)
 def test_broken_rule_of_run_is_noticed(rule, tmp_path):
     file, intact, broken, test = RUN_RULES[rule]
@@ -140,6 +140,7 @@ def test_broken_rule_of_run_is_noticed(rule, tmp_path):
     (tmp_path / "mutant").unlink()
 
 
+@pytest.mark.long("mutants")
 @pytest.mark.parametrize("rule", RULES)
 def test_broken_rule_is_noticed(rule, tmp_path, pytestconfig):
     file, intact, broken, test = RULES[rule]
@@ -157,3 +158,8 @@ def test_broken_rule_is_noticed(rule, tmp_path, pytestconfig):
     # A mutant that only opens a race can win it, as a renewal that finds the write lock free does.
     assert not all(passes(tmp_path / "mutant") for _ in range(5))
     (tmp_path / "mutant").unlink()
+
+
+def test_the_gate_runs_every_witness():
+    assert gate.left_out([*(("client", f".cc::*{rule[-1]}") for rule in RULES.values()),
+                          *(("client", f"/test_run and {rule[-1]} and sqlite") for rule in RUN_RULES.values())]) == []

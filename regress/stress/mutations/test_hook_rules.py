@@ -1,9 +1,7 @@
 """Removes one rule of the hooks for the current owner at a time. A test must then fail."""
 import pytest
 import variant
-from stress.mutations.patched_client import assert_noticed
-
-pytestmark = pytest.mark.mutations
+from stress.mutations.patched_client import assert_in_gate, assert_noticed
 
 
 def in_python(case):
@@ -53,6 +51,11 @@ RULES = {
 }
 
 
+@pytest.mark.long("mutants")
 @pytest.mark.parametrize("client, rule", [(one, rule) for one in RULES for rule in RULES[one]])
 def test_a_removed_rule_is_noticed(client, rule, tmp_path):
     assert_noticed(client, RULES[client][rule], tmp_path, variant.built("python/bin/python3"))
+
+
+def test_the_gate_runs_every_witness():
+    assert_in_gate((client, rule[-1]) for client in RULES for rule in RULES[client].values())

@@ -1,8 +1,6 @@
 """Removes one rule of a lease at a time from a copy of the Java client. A scene must then fail."""
 import pytest
-from stress.mutations.patched_client import assert_noticed
-
-pytestmark = pytest.mark.mutations
+from stress.mutations.patched_client import assert_in_gate, assert_noticed
 
 # rule: (class, what stands there, what is put in its place, the scene's file, a part of its name)
 RULES = {
@@ -17,8 +15,17 @@ RULES = {
 }
 
 
+def witness(rule):
+    *_, file, part = RULES[rule]
+    return f"scenes/test_{file}.py", f"{part} and {{client}}-postgresql"
+
+
+@pytest.mark.long("mutants")
 @pytest.mark.parametrize("rule", RULES)
 def test_a_removed_rule_is_noticed(rule, tmp_path):
-    name, intact, broken, file, part = RULES[rule]
-    scene = f"scenes/test_{file}.py", f"{part} and java-postgresql"
-    assert_noticed("java", (f"{name}.java", intact, broken, scene), tmp_path)
+    name, intact, broken, *_ = RULES[rule]
+    assert_noticed("java", (f"{name}.java", intact, broken, witness(rule)), tmp_path)
+
+
+def test_the_gate_runs_every_witness():
+    assert_in_gate(("java", witness(rule)) for rule in RULES)

@@ -8,10 +8,11 @@ import sys
 from pathlib import Path
 
 import edition_layers
+import gate
 import pytest
 import sources
 import variant
-from commands import run, succeed
+from commands import make_variable, run
 from pgserver import TOP
 
 TREES = {"sqlite": ("core/", "sqlite_ext/", "sql/sqlite/"),
@@ -71,15 +72,17 @@ def test_every_replacement_fits_the_sql_edition():
 
 
 def test_every_witness_runs_in_ci():
-    """So each is known to pass on the intact build."""
-    listed = succeed(sys.executable, "-m", "pytest", "-c", "regress/pytest.ini", "--collect-only",
-                     "-m", "quick or slow", *{test.split("::")[0] for test in WITNESSES.values()})
-    tests = {f"regress/{name}" for line in listed.splitlines()
-             for name in (line, line.partition("[")[0])}
-    assert sorted(set(WITNESSES.values()) - tests) == []
+    """So each is known to pass on the intact build. Of a witness with parameters, any one case may
+    be the only one that notices, so the gate must run all."""
+    witnesses = {test.removeprefix("regress/") for test in WITNESSES.values()}
+    runs, parts = gate.collect(*{test.split("::")[0] for test in witnesses}), make_variable("GATE")
+    in_gate = {name for part, name in runs if part in parts}
+    cases = {test: {name for _, name in runs if test in (name, name.partition("[")[0])}
+             for test in witnesses}
+    assert sorted(test for test, names in cases.items() if not names or names - in_gate) == []
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 @pytest.mark.parametrize("engine", ENGINES)
 def test_the_witness_of_another_layer_notices_nothing(engine, tmp_path):
     """So it is not the way in which a mutant is built and run that fails its witness."""
@@ -88,7 +91,7 @@ def test_the_witness_of_another_layer_notices_nothing(engine, tmp_path):
     assert status == 0, output
 
 
-@pytest.mark.mutations
+@pytest.mark.long("mutants")
 @pytest.mark.parametrize("engine, layer", WITNESSES)
 def test_missing_layer_is_noticed(engine, layer, tmp_path):
     status, output = run_without(engine, layer, [WITNESSES[engine, layer]], tmp_path)

@@ -1,8 +1,6 @@
 """Removes one rule at a time from Go's queue of waiters. Its scene must then fail."""
 import pytest
-from stress.mutations.patched_client import assert_noticed
-
-pytestmark = pytest.mark.mutations
+from stress.mutations.patched_client import assert_in_gate, assert_noticed
 
 # a part of the scene's name: the file, what stands there, and what is put in its place
 RULES = {
@@ -15,7 +13,15 @@ RULES = {
 }
 
 
+def witness(scene):
+    return "scenes/test_waiters.py", f"{scene} and {{client}}-postgresql"
+
+
+@pytest.mark.long("mutants")
 @pytest.mark.parametrize("scene", RULES)
 def test_a_removed_rule_is_noticed(scene, tmp_path):
-    test = "scenes/test_waiters.py", f"{scene} and {{client}}-postgresql"
-    assert_noticed("go_pq", (*RULES[scene], test), tmp_path)
+    assert_noticed("go_pq", (*RULES[scene], witness(scene)), tmp_path)
+
+
+def test_the_gate_runs_every_witness():
+    assert_in_gate(("go_pq", witness(scene)) for scene in RULES)

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import variant
 
-pytestmark = pytest.mark.threads
+pytestmark = pytest.mark.long("threads")
 
 SEED = os.environ.get("FENCE_THREADS_SEED", "1")
 SECONDS = os.environ.get("FENCE_THREADS_SECONDS", "25")

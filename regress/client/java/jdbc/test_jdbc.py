@@ -12,7 +12,7 @@ from pooler import Pooler
 from psycopg.conninfo import conninfo_to_dict
 from sql_edition import INSTALLER
 
-pytestmark = [pytest.mark.java, stage.EXPECTED_IN_LOG]
+pytestmark = stage.EXPECTED_IN_LOG
 POOLS, ENGINES = ("pgjdbc", "hikari"), ("postgresql", "sql")
 MODES = ["prepareThreshold=1&reWriteBatchedInserts=true", "prepareThreshold=-1",
          "preferQueryMode=simple", "preferQueryMode=extendedForPrepared&defaultRowFetchSize=2",

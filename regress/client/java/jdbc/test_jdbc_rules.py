@@ -4,12 +4,13 @@ Only the changed class is compiled, and put in front of the client."""
 import contextlib
 import re
 
+import gate
 import pytest
 from client.current_owner.stage import EXPECTED_IN_LOG, Players
 from client.java.jdbc import orders
 from java_programs import CLIENT, built_client, compiled
 
-pytestmark = [pytest.mark.mutations, EXPECTED_IN_LOG]
+pytestmark = EXPECTED_IN_LOG
 
 # rule: (class, what stands there, what is put in its place, a part of the case's name)
 RULES = {
@@ -44,6 +45,7 @@ RULES = {
 }
 
 
+@pytest.mark.long("mutants")
 @pytest.mark.parametrize("engine", ["sql"])  # which lets a transaction outlive a swallowed refusal
 @pytest.mark.parametrize("rule", RULES)
 def test_a_removed_rule_is_noticed(rule, place, request, tmp_path):
@@ -61,3 +63,8 @@ def test_a_removed_rule_is_noticed(rule, place, request, tmp_path):
             orders.play(request, players, case, "pgjdbc")
     print("noticed by", noticed.value)
     assert "it has ended" not in str(noticed.value)
+
+
+def test_the_gate_runs_every_witness():
+    parts = (rule[-1].replace("everyMethod", "every_method") for rule in RULES.values())
+    assert gate.left_out(("client/java/jdbc/test_jdbc.py", part) for part in parts) == []

@@ -7,7 +7,6 @@ import pytest
 from java_programs import java_command, jdbc_url, jdk_tool
 from program import LONGEST, Program
 
-pytestmark = pytest.mark.java
 SOURCE = Path(__file__).with_name("LeaseCases.java")
 CASES = re.findall(r"void (test\w+)", SOURCE.read_text(encoding="utf-8"))
 LONG = {"testAttemptsToConnectThatHangAreSpacedButNotCapped": pytest.mark.long}

@@ -12,7 +12,7 @@ from pghost import free_port
 from pgserver import TOP, Server
 from sql_edition import INSTALLER, SqlServer
 
-pytestmark = [pytest.mark.java, pytest.mark.expects_in_log("fence terminated process")]
+pytestmark = pytest.mark.expects_in_log("fence terminated process")
 
 SHOP = Path(__file__).parent / "shop"
 CASES = [name for file in sorted(SHOP.glob("*Cases.java"))

@@ -33,7 +33,8 @@ def players_between_cases(node):
         yield players
 
 
-@pytest.mark.parametrize("case, library, engine", list(combinations(LIBRARIES)))
+@pytest.mark.parametrize("case, library, engine", list(combinations(
+    LIBRARIES, in_gate={"drizzle", "prisma", "typeorm"})))
 def test_case(case, library, place, database, players, request):
     stage, where = Stage(database), address(place)
     proxy = "'trips'" in str(CASES[case]) and request.getfixturevalue("proxy")

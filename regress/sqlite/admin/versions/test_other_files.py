@@ -8,7 +8,7 @@ import pytest
 from fenced_file import TOP, connect
 from sqlite.every_call import SCRIPT, contents, copy_of_fixture, plain
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 @pytest.mark.parametrize("shape", [

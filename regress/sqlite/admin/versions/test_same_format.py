@@ -6,7 +6,7 @@ import pytest
 from fenced_file import EPOCH, OTHER, OWNER, connect
 from sqlite.fenced_process import assert_superseded
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 FORMAT = "sql SELECT json_extract(fence_capabilities(), '$.format')"
 ERRORS = "sql SELECT count(*) FROM fence_verify WHERE severity = 'error'"
@@ -18,7 +18,6 @@ def log_of(path):
 
 
 @pytest.mark.parametrize("form", ["append", "insert"])
-@pytest.mark.sampled
 def test_claims_alternate_and_each_zombie_is_refused_by_the_other_version(versions, path, form, fixture):
     old, new = versions.both()
     owner, zombie, epoch, idx, by = old, new, EPOCH, 1, OTHER

@@ -8,7 +8,7 @@ from fenced_file import EPOCH, OTHER, OWNER, connect
 from sqlite.every_call import contents
 from sqlite.fenced_process import IMPATIENT, assert_superseded
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 UPGRADE = "sql SELECT fence_install()"
 UPGRADED = "ok 7"

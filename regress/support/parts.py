@@ -1,0 +1,109 @@
+"""Decides from a test's marks and folder which parts run it. See ../README.md.
+
+A part of the gate is named after the build on which it runs. What `make check-all` adds on that
+build is the part `long-BUILD`. ../suites.mk prepares each build, and selects with --part."""
+import re
+from fnmatch import fnmatch
+from pathlib import Path
+from typing import Optional
+
+import pytest
+
+MARKS = (
+    "quick: the first test of a feature, which `make check` runs",
+    "long(part=None): only `make check-all` runs it",
+    "every_build: also with assertions, and on PostgreSQL 18",
+    "newest(also=None): on the newest libraries; check-all repeats it on 'debian' or 'oldest'",
+    # The other marks describe a test.
+    "lint: a linter or a type checker",
+    "minimal: a scene that every client must pass",
+    "needs_server(build): it has a meaning only on 'asserts' or 'pg18'",
+    "plain_build: it cannot run under a sanitizer or valgrind",
+    "sql_edition: it uses the SQL edition, which the server with assertions does not run")
+OLDER_LIBRARIES = {"debian": "main", "oldest": "oldest"}
+SANITIZED = ("*.cc", "client/test_cli*")
+# `make check-all` repeats these on the other servers, also without the mark every_build.
+SERVER_SUITES = ("pg/*", "portable/*", "conformance/differential/test_implementations.py")
+# These need extensions or a data directory that only Debian's PostgreSQL 15 can load.
+ONLY_DEBIANS_SERVER = ("pg/citus/*", "pg/admin/test_upgrade.py", "pg/tools/test_cron.py",
+                       "pg/tools/test_maintenance.py", "portable/neighbours/*")
+# Collecting every file takes each worker 12 s, so these parts read only files that have the word.
+WORDS = {"quick": "quick", "asserts": "every_build|needs_server",
+         "pg18": "every_build|needs_server", "newest": r"mark\.newest",
+         "long-newest": r"mark\.newest", "long-oldest": r"mark\.newest", "mutants": "mutants"}
+
+
+def is_in(item: pytest.Item, patterns: tuple[str, ...]) -> bool:
+    return any(fnmatch(item.nodeid.partition("::")[0], pattern) for pattern in patterns)
+
+
+def builds_of(item: pytest.Item) -> tuple[set[str], set[str]]:
+    """The builds on which the test runs, and those on which `make check-all` repeats it."""
+    mark = item.get_closest_marker
+    if server := mark("needs_server"):
+        return set(server.args), set()
+    if newest := mark("newest"):
+        return {"newest"}, {OLDER_LIBRARIES[name] for name in newest.kwargs.values()}
+    if is_in(item, ("support/test_tidy.py",)):
+        return {"tidy"}, set()
+    if is_in(item, SANITIZED) and not mark("plain_build"):
+        return {"asan"}, set() if mark("gtest") else {"main"}
+    is_sql = mark("sql_edition") or is_in(item, ("portable/*",))
+    servers = {"pg18"} if is_sql else {"pg18", "asserts"}
+    if mark("every_build"):
+        return {"main", *servers}, set()
+    is_repeated = is_in(item, SERVER_SUITES) and not is_in(item, ONLY_DEBIANS_SERVER)
+    return {"main"}, servers if is_repeated else set()
+
+
+def parts_of(item: pytest.Item) -> set[str]:
+    """The mark long wins over quick, wherever each stands."""
+    long = list(item.iter_markers("long"))
+    if named := {part for mark in long for part in mark.args}:
+        return named
+    if long and is_in(item, ("client/scenes/*",)):
+        return {"long-scenes"}
+    builds, repeats = builds_of(item)
+    if long:
+        return {f"long-{build}" for build in builds | repeats}
+    parts = builds | {f"long-{build}" for build in repeats}
+    return parts - {"main", "long-main"} | {"quick"} if item.get_closest_marker("quick") else parts
+
+
+def may_hold(path: Path, part: str) -> bool:
+    return part not in WORDS or bool(re.search(WORDS[part], path.read_text()))
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--part", action="append", default=[], help="run only the tests of this part")
+    parser.addoption("--write-parts", type=Path, metavar="FILE",
+                     help="write a line for each part of each test: the part, a tab and the ID")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    for mark in MARKS:
+        config.addinivalue_line("markers", mark)
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> Optional[bool]:
+    if not config.option.part:
+        return None
+    return not any(may_hold(path, part) for path in (collection_path, *collection_path.rglob("*"))
+                   if re.fullmatch(r"test_.*\.py|.*\.cc", path.name)
+                   for part in config.option.part) or None
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    parts = {item: parts_of(item) for item in items}
+    for path, part in {(item.path, part) for item in items for part in parts[item]}:
+        if not may_hold(path, part):
+            raise pytest.UsageError(f"the part {part} would miss {path}; name its mark in the file")
+    if wanted := set(config.option.part):
+        config.hook.pytest_deselected(items=[item for item in items if not parts[item] & wanted])
+        items[:] = [item for item in items if parts[item] & wanted]
+
+
+def pytest_collection_finish(session: pytest.Session) -> None:
+    if path := session.config.option.write_parts:
+        path.write_text("".join(f"{part}\t{item.nodeid}\n" for item in session.items
+                                for part in sorted(parts_of(item))))

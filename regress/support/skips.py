@@ -1,0 +1,17 @@
+"""In CI a skip is a failure, because scripts/deps has missed something."""
+import os
+from typing import Any, Generator
+
+import pytest
+
+# No registry has Citus, some cases need a later PostgreSQL or SQLite than Debian's, and
+# conda-forge's PostgreSQL 16 has no ICU.
+MAY_SKIP = ("has no Citus", "not in this major", "sql_in_a_progress_handler", "built without ICU")
+
+
+@pytest.hookimpl(hookwrapper=True)  # type: ignore[misc]  # Debian's pluggy has no types
+def pytest_runtest_makereport() -> Generator[None, Any, None]:
+    report = (yield).get_result()
+    reason = report.longrepr[2] if report.skipped and not hasattr(report, "wasxfail") else ""
+    if reason and os.environ.get("CI") and not any(words in reason for words in MAY_SKIP):
+        report.outcome, report.longrepr = "failed", f"must not skip in CI: {reason}"
