@@ -38,7 +38,7 @@ def test_what_its_page_shows_compiles():
         f"void shown(int64_t epoch) {{ {''.join(shown)} }}")
 
 
-@pytest.fixture(name="release", scope="module", params=["0.2.0", "0.3.0", "0.4.0", "0.5.0"])
+@pytest.fixture(name="release", scope="module", params=["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"])
 def each_release(request):
     return request.param
 

@@ -29,7 +29,7 @@ def passes(database, variables, names=()):
     database.rows("""SELECT fence_protect('note', 'app', '["key"]')""")
     shared = "both", "sessions", "jobs", "outages", "options", "values", "stalls"
     own = ["sqlite"] if "SQLITE_FILE" in variables else ["postgresql", "pools"]
-    frozen = "written_for_0_2_0", "written_for_0_3_0", "written_for_0_4_0", "written_for_0_5_0"
+    frozen = [f"written_for_{release}" for release in ("0_2_0", "0_3_0", "0_4_0", "0_5_0", "0_6_0")]
     for name in names or [*frozen, *shared, *own]:
         status, output = node("--expose-gc", "--test-reporter=tap", HERE / f"{name}.js",
                               **variables)
@@ -82,7 +82,8 @@ def test_trouble_after_a_good_start(place, database, name):
 
 @pytest.mark.parametrize("engine, installed", [
     ("postgresql", "0.2.0"), ("postgresql", "0.3.0"), ("sql", "0.3.0"),
-    ("postgresql", "0.4.0"), ("sql", "0.4.0"), ("postgresql", "0.5.0"), ("sql", "0.5.0")])
+    ("postgresql", "0.4.0"), ("sql", "0.4.0"), ("postgresql", "0.5.0"), ("sql", "0.5.0"),
+    ("postgresql", "0.6.0"), ("sql", "0.6.0")])
 def test_a_program_for_a_release_on_its_server(place, database, installed):
     address = conninfo_to_dict(place[1])
     passes(database, {**place.server.variables(), "PGUSER": address["user"],
@@ -148,7 +149,7 @@ def test_types(tmp_path):
     succeed(MODULES / ".bin/tsc", "--noEmit", "--checkJs", "--strict", "--target", "es2022",
             "--module", "node16", "--lib", "es2022", "--skipLibCheck", "--types", "node",
             "--typeRoots", MODULES / "@types", "--baseUrl", MODULES / "@types",
-            *package, HERE / "usage.ts", HERE / "written_for_0_5_0.ts",
+            *package, HERE / "usage.ts", *HERE.glob("written_for_*.ts"),
             shutil.copy(HERE / "postgres_js.mts", tmp_path))
 
 
