@@ -147,10 +147,11 @@ def test_rows_before_the_period_are_neither_drawn_nor_missed(keys, database):
 
     handover("gone", "k")
     let_age(database, 2)
-    for _ in range(20):  # until the machine is fast enough to draw it within the period
-        handover("new", "k")
-        if "\nnew " in (drawn := fence("history n --timeline --since 2s")):
-            break
+    # A fixed start keeps the next handover in the period, however late the command runs.
+    since = datetime.now(timezone.utc) - timedelta(seconds=1)
+    handover("new", "k")
+
+    drawn = fence(f"history n --timeline --since {since:%Y-%m-%dT%H:%M:%SZ}")
     assert "\nnew " in drawn and "gone" not in drawn and "incomplete" not in drawn
 
 

@@ -121,18 +121,18 @@ def test_a_poolers_refusal_is_final_and_its_outage_is_logged_once(place, databas
 
 @pytest.mark.parametrize("engine", ["postgresql"])
 def test_a_transaction_takes_two_round_trips_more_than_a_bare_one(place, database, start):
-    def trips_of_a_write():
-        before = proxy("trips")
-        assert actor.ask("write k note") == "ok"
-        return proxy("trips") - before
+    def trips():
+        """pgx pings a connection that was idle for a second, which depends on the machine."""
+        return proxy("trips") - proxy("count -- ping")
 
     stage = Stage("go", place, database, start)
     port, proxy = stage.proxy()
     actor = stage.actor(lease=600000, port=port)
     assert actor.ask("acquire k 0") == "1"
+    assert actor.ask("write k first") == "ok"  # pgx describes a new statement first.
+    before = trips()
 
-    # pgx describes a new statement first, and checks a connection that was idle for a second.
-    assert min(trips_of_a_write() for _ in range(10)) == 5
+    assert (actor.ask("write k note"), trips() - before) == ("ok", 5)
 
 
 @pytest.fixture(name="build_leader", scope="module")

@@ -1,5 +1,4 @@
 """Java beside Python, through PgBouncer, and by its round trips."""
-import itertools
 from types import SimpleNamespace
 
 import pytest
@@ -63,13 +62,14 @@ def test_leaders_outlast_a_restart_and_a_promotion_also_through_pgbouncer(stage_
 def test_a_block_adds_two_round_trips_a_job_three_and_a_skipped_job_costs_one(stage):
     def trips(*orders):
         before = proxy("trips")
-        return [a.ask(order) for order in orders], proxy("trips") - before
-
-    def measure(key):
-        return [trips(f"acquire {key} 0", f"release {key}"), trips(f"job {key} 1 - 0"),
-                trips(f"job {key} 1 - 0")]
+        answers = [a.ask(order) for order in orders]
+        wait_until(lambda: stage.leases() == 0)  # A slow release ends in the background.
+        return answers, proxy("trips") - before
 
     port, proxy = stage.proxy()
-    a, keys = stage.actor(lease=NEVER, port=port), itertools.count()
-    # On a busy machine, a release can miss its deadline and be repeated.
-    wait_until(lambda: measure(next(keys)) == [(["1", "ok"], 2), (["ran"], 3), (["skipped"], 1)])
+    a = stage.actor(lease=NEVER, port=port)
+    # A release that missed its fixed deadline of 2 s would cost a login and a repeat.
+    assert a.ask("suspend deadlines") == "ok"
+
+    assert trips("acquire k 0", "release k") == (["1", "ok"], 2)
+    assert [trips("job k 1 - 0"), trips("job k 1 - 0")] == [(["ran"], 3), (["skipped"], 1)]

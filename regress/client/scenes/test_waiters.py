@@ -8,9 +8,11 @@ from pathlib import Path
 from client.scenes import cast
 from client.scenes.scene_stage import EVERYWHERE, ON_POSTGRESQL, holds_for, minimal, plays
 from program import LONGEST, wait_until
+from timing_vectors import FIXED
 
 ME = "poller"  # only a poll has the label in it
 SLOW_POLL = 0.49  # 500 ms, on a timer that may round
+OVERRUN = FIXED["wait_overrun"] / 1000
 KEYS = (f"key-{number}-" for number in itertools.count())
 
 
@@ -75,25 +77,21 @@ def some_key(shows_it):
 @EVERYWHERE
 @minimal
 def test_waiters_of_a_session_share_one_place_so_sessions_take_turns(stage):
-    def takes_turns(key):
-        assert a.ask(f"acquire {key} 0") == "1"
-        first, *others = [a.queue(f"acquire {key} -") for _ in range(4)]
-        a.await_line(key, ME, ME)
-        began, resign = time.monotonic(), rival(stage, key)
+    a, key = Busy(stage), next(KEYS)
+    assert a.ask(f"acquire {key} 0") == "1"
+    first, *others = [a.queue(f"acquire {key} -") for _ in range(4)]
+    a.await_line(key, ME, ME)
+    began, resign = time.monotonic(), rival(stage, key)
+    a.ask(f"release {key}")
+    assert first.answer() == "2"
+    wait_until(lambda: stage.line(key).count(ME) == 2)
+    line, in_time = stage.line(key), time.monotonic() - began < 2  # or a place may lapse
+    assert line == [ME, "rival", ME] or not in_time
+    resign()
+    for epoch, waiter in enumerate(others, 3):
         a.ask(f"release {key}")
-        assert first.answer() == "2"
-        wait_until(lambda: stage.line(key).count(ME) == 2)
-        line, in_time = stage.line(key), time.monotonic() - began < 2  # or a place may lapse
-        assert line == [ME, "rival", ME] or not in_time
-        resign()
-        for epoch, waiter in enumerate(others, 3):
-            a.ask(f"release {key}")
-            assert waiter.answer() == str(epoch)
-        assert stage.line(key) == [ME]
-        return in_time
-
-    a = Busy(stage)
-    some_key(takes_turns)
+        assert waiter.answer() == str(epoch)
+    assert stage.line(key) == [ME]
 
 
 @EVERYWHERE
@@ -119,45 +117,39 @@ def test_the_next_waiter_inherits_the_place(stage):
         return stage.database.rows(
             "SELECT since FROM fence_candidates WHERE key = ? AND position > 0", key)
 
-    def inherits(key):
-        resign, wait, began = rival(stage, key), next(waits), time.monotonic()
-        first, heir, last = (a.queue(f"acquire {key} {limit}") for limit in (wait, "-", "-"))
-        place = wait_until(lambda: places(key))
-        if time.monotonic() - began >= wait / 1000 or first.answer() != "contended":
-            return False
-        if stage.client not in cast.WITHOUT_CANCEL:
-            a.ask(f"cancel {heir.id}")
-            assert heir.answer() == "cancelled"
-            heir = last
-        holds_for(0.2, lambda: places(key) == place)
-        resign()
-        assert heir.answer() == "2"
-        return True
-
-    a, waits = Busy(stage), itertools.count(700, 2000)
-    some_key(inherits)
+    a, key = Busy(stage), next(KEYS)
+    resign, wait, began = rival(stage, key), 3000, time.monotonic()
+    first, heir, last = (a.queue(f"acquire {key} {limit}") for limit in (wait, "-", "-"))
+    place = wait_until(lambda: places(key))
+    in_time = time.monotonic() - began < wait / 1000  # Otherwise the place had no heir yet.
+    if first.answer() != "contended":
+        assert time.monotonic() - began >= wait / 1000 + OVERRUN
+        in_time = False
+    if stage.client not in cast.WITHOUT_CANCEL:
+        a.ask(f"cancel {heir.id}")
+        assert heir.answer() == "cancelled"
+        heir = last
+    holds_for(0.2, lambda: places(key) == place or not in_time)
+    resign()
+    assert heir.answer() == "2" or not in_time
 
 
 @ON_POSTGRESQL
 @minimal
 def test_a_queue_outlasts_errors_as_one_call_and_a_queue_shares_its_ten_leases(stage):
-    def heir_of_an_answered_call(key):
-        resign, wait, began = rival(stage, key), next(waits), time.monotonic()
-        before, first = a.polls(), a.send(f"acquire {key} {wait}")
-        wait_until(lambda: a.polls() >= before + 2 or first.reply())
-        a.proxy(f"fail 42501 permission denied at {ME}")
-        heir = a.queue(f"acquire {key} -")
-        in_time = time.monotonic() - began < wait / 1000
-        first.answer()
-        barred = a.proxy("barred")
-        wait_until(lambda: a.proxy("barred") >= barred + 2 or heir.reply())
-        a.proxy("admit")
-        resign()
-        assert heir.answer().isdigit() or not in_time
-        return in_time
-
-    a, waits = Busy(stage, lease=600), itertools.count(700, 2000)
-    some_key(heir_of_an_answered_call)
+    a, key = Busy(stage, lease=600), next(KEYS)
+    resign, wait, began = rival(stage, key), 3000, time.monotonic()
+    before, first = a.polls(), a.send(f"acquire {key} {wait}")
+    wait_until(lambda: a.polls() >= before + 2 or first.reply())
+    a.proxy(f"fail 42501 permission denied at {ME}")
+    heir = a.queue(f"acquire {key} -")
+    in_time = time.monotonic() - began < wait / 1000
+    first.answer()
+    barred = a.proxy("barred")
+    wait_until(lambda: a.proxy("barred") >= barred + 2 or heir.reply())
+    a.proxy("admit")
+    resign()
+    assert heir.answer().isdigit() or not in_time
 
     rival(stage, "k")
     calls = [a.queue("acquire k -") for _ in range(8)]
@@ -193,19 +185,16 @@ def test_a_wait_that_ends_behind_others_sends_no_poll_but_a_wait_of_zero_passes_
 @ON_POSTGRESQL
 @minimal
 def test_a_wait_without_an_outcome_waits_for_one(stage):
-    def is_skipped(key):
-        assert a.ask(f"once {key} 1 0") == "ran"
-        a.proxy(f"hold {ME}")
-        first = a.send(f"once {key} 1 -")
-        a.await_hold()
-        second = a.queue(f"once {key} 1 1")
-        holds_for(0.1, lambda: "contended" not in (second.reply() or []))
-        a.proxy("free")
-        assert first.answer() == "skipped" and second.answer() in ("skipped", "connection_lost")
-        return second.answer() == "skipped"
-
-    a = Busy(stage)
-    some_key(is_skipped)
+    a, key = Busy(stage), next(KEYS)
+    assert a.ask(f"once {key} 1 0") == "ran"
+    a.proxy(f"hold {ME}")
+    first = a.send(f"once {key} 1 -")
+    a.await_hold()
+    began, second = time.monotonic(), a.queue(f"once {key} 1 1")
+    holds_for(0.1, lambda: "contended" not in (second.reply() or []))
+    a.proxy("free")
+    assert first.answer() == "skipped" and second.answer() in ("skipped", "connection_lost")
+    assert second.answer() == "skipped" or time.monotonic() - began >= OVERRUN
 
 
 @plays("sqlite", "postgresql")

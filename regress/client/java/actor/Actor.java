@@ -137,6 +137,8 @@ final class Actor extends Handler {
       case "release" -> kept.get(name).release().run();
       case "progress" -> kept.get(name).owner().progress();
       case "hang" -> hangs.put(name, order);
+      // One thread enforces the deadlines of all queries, and this keeps it busy.
+      case "suspend" -> Threads.after(0, () -> Threads.pause(Timing.FOREVER));
       default -> throw new IllegalArgumentException(order.verb());
     }
     return "";

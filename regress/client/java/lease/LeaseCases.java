@@ -156,18 +156,19 @@ final class LeaseCases extends Handler {
   }
 
   void testCloseTakesTheKeyFromWorkAfterOneLease() throws Exception {
-    until(
-        () -> { // A pause of the machine loses the key for another reason.
-          var brief = new Fence(this::connect, SHORT, null);
-          try (Key.Entry entry =
-              brief.key("app", "k").waitFor(HOUR).enter(Duration.ZERO).orElseThrow()) {
-            long began = System.nanoTime();
-            threads.submit(brief::close).get();
-            same(true, System.nanoTime() - began >= SHORT.toNanos());
-            return entry.owner().loss().orElseThrow().getMessage().contains("close()")
-                && sql("SELECT count(*) FROM fence.fence_leases").equals("0");
-          }
-        });
+    // The key must stay renewed until close() takes it. This lease outlasts a pause of 4 s.
+    Duration lease = Duration.ofSeconds(12);
+    var closing = new Fence(this::connect, lease, null);
+    try (Key.Entry entry = closing.key("app", "k").enter(Duration.ZERO).orElseThrow()) {
+      long began = System.nanoTime();
+      threads.submit(closing::close).get();
+      long overrun = System.nanoTime() - began - lease.toNanos();
+      same(true, overrun >= 0);
+      same(true, entry.owner().loss().orElseThrow().getMessage().contains("close()"));
+      if (overrun < Timing.RELEASE_DEADLINE) { // After that, close() may give up the release.
+        same("0", sql("SELECT count(*) FROM fence.fence_leases"));
+      }
+    }
   }
 
   void testALeaderOutlastsFinalErrorsAndKeepsItsKeyAfterItsWork() throws Exception {
