@@ -4,7 +4,7 @@ import signal
 import uuid
 from collections import Counter
 
-from client.scenes.scene_stage import ENGINES, STEADY, plays
+from client.scenes.scene_stage import ENGINES, MINUTE, plays
 from program import wait_until
 
 EVERYWHERE = plays(*ENGINES, without={"cpp"})
@@ -13,11 +13,11 @@ NEVER = 600000  # a drain, warmup or lease that does not end during a scene
 
 
 class Fleet:
-    def __init__(self, stage, shards):
-        self.stage, self.shards = stage, shards
+    def __init__(self, stage, shards, lease=MINUTE):
+        self.stage, self.shards, self.lease = stage, shards, lease
 
-    def join(self, label, work="idle", drain=NEVER, warmup=0, lease=STEADY, **options):
-        actor = self.stage.actor(label, lease, **options)
+    def join(self, label, work="idle", drain=NEVER, warmup=0, lease=None, **options):
+        actor = self.stage.actor(label, lease or self.lease, **options)
         assert actor.ask(f"join {self.shards} {drain} {warmup} {work}") == "ok", actor.said()
         return actor
 

@@ -17,8 +17,9 @@ from psycopg.conninfo import conninfo_to_dict
 from sql_edition import APP, SqlServer
 from templates import released_database
 
-# A lease for an owner that is to lose its key, and one that a loaded machine can keep renewed.
-SHORT, STEADY = 2000, 4000
+# A scene waits for a SHORT lease to expire, and for a STEADY one to be renewed. Otherwise a lease
+# lasts a MINUTE, so that a pause of the machine costs no key.
+SHORT, STEADY, MINUTE = 2000, 4000, 60000
 ORDERS = itertools.count(1)
 EVICTS = pytest.mark.expects_in_log("fence terminated process")  # on the SQL edition
 minimal = pytest.mark.minimal  # below `plays`: a scene that every client must pass
@@ -93,7 +94,10 @@ class Order:
 
 class Actor:
     def __init__(self, program, parts):
-        self.program, self.said, self.lacks = program, program.said, cast.ALL - parts
+        self.program, self.lacks, self.ignored = program, cast.ALL - parts, 0
+
+    def said(self):
+        return self.program.said()[self.ignored:]
 
     def send(self, text):
         for part in self.lacks:
@@ -111,10 +115,10 @@ class Actor:
         return [int(epoch) for epoch in re.findall(r"^leading \S+ (\d+)\n", self.said(), re.M)]
 
     def warm_up(self):
-        """A login and the first calls of two backends can outlast a SHORT lease. This spends that
+        """A login and the first calls of two backends can outlast a short lease. This spends that
         time on another key, which it may lose, and stores no row of `work`."""
         assert self.ask("job warm-up 1 - - own[ insert:o fail ]") in ("other", "refused")
-        return self
+        self.ignored = len(self.program.said())  # A scene must not count that loss as its own.
 
     def lead(self, words):
         """Returns the order once its first term has begun."""
@@ -159,8 +163,8 @@ class Stage:
         return (f"sqlite:{self.place[1]}" if self.sqlite else
                 f"postgresql:///{address.pop('dbname')}?{urlencode(address, safe='/')}")
 
-    def actor(self, label="a", lease=STEADY, client=None, late=False, busy_ms=20000, max_stall=None,
-              **address):
+    def actor(self, label="a", lease=MINUTE, client=None, late=False, busy_ms=20000, max_stall=None,
+              cold=False, **address):
         # Linux's autogroup scheduler gives an equal share of the CPU to each process that has
         # called setsid(), as every backend has. Actors that divide pytest's would renew too late.
         command, variables = cast.command_of(client or self.client, self.sqlite)
@@ -173,6 +177,11 @@ class Stage:
         wait_until(lambda: "ready\n" in actor.said() or actor.program.process.poll() is not None)
         assert "ready\n" in actor.said(), actor.said()
         self.actors.append(actor)
+        if lease <= STEADY and not (late or cold):
+            actor.warm_up()
+            # A slow release ends in the background.
+            wait_until(lambda: not self.one(
+                "SELECT count(*) FROM fence_leases WHERE key = 'warm-up'"))
         return actor
 
     def proxy(self):

@@ -5,7 +5,7 @@ import re
 import pytest
 import variant
 from client.scenes.fleet_stage import Fleet
-from client.scenes.scene_stage import EVICTS, SHORT, minimal, plays
+from client.scenes.scene_stage import EVICTS, SHORT, STEADY, minimal, plays
 from program import LONGEST, wait_until
 from sql_edition import APP, INSTALLER
 from templates import unique
@@ -54,7 +54,7 @@ def jobs_left(stage):
 def freeze_in_jobs(stage, role, *keys):
     """Returns the process of each key's transaction."""
     add_jobs(stage, *keys)
-    a = stage.actor("a", SHORT, user=role).warm_up()
+    a = stage.actor("a", SHORT, user=role)
     for key in keys:
         assert a.ask(f"acquire {key} 0") == "1"
         a.send(f"write {key} job pause").paused()
@@ -77,7 +77,7 @@ def warnings_in(text):
 
 
 def frozen_member_stops_no_job(stage, client):
-    fleet = Fleet(stage, 8)
+    fleet = Fleet(stage, 8, STEADY)
     add_jobs(stage, *range(8))
     a = fleet.alone(lease=SHORT, client=client)
     hanging = [a.send(f"write {shard} job pause").paused() for shard in (0, 1)]
@@ -105,7 +105,7 @@ def test_so_they_are_with_the_clients_of_0_4_0(stage):
 @minimal
 def test_a_successor_names_the_session_of_another_role_once_for_each_key(stage, roles):
     pids = freeze_in_jobs(stage, roles[0], KEY, "k")
-    expected, b = [warning(pids[0], SHOWN), warning(pids[1], "k")], stage.actor("b")
+    expected, b = [warning(pids[0], SHOWN), warning(pids[1], "k")], stage.actor("b", STEADY)
     assert b.ask(f"acquire {KEY} -") == "2"
     slow = b.send(f"write {KEY} slow pause").paused()  # Go reads the view only for such a one
     b.program.wait_until_it_says(expected[0])
@@ -136,7 +136,7 @@ def test_go_names_it_although_the_blocked_write_has_exhausted_the_pool(stage, ro
                                                                        monkeypatch):
     pid, = freeze_in_jobs(stage, roles[0], "k")
     monkeypatch.setenv("MOST_CONNECTIONS", "2")
-    b = stage.actor("b", user=roles[1])
+    b = stage.actor("b", STEADY, user=roles[1])
     assert b.ask("acquire k -") == "2"
     blocked = b.send("write k job")
     b.program.wait_until_it_says(warning(pid, "k", engine) + "\n")

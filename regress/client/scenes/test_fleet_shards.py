@@ -6,13 +6,13 @@ import time
 from client.scenes import cast
 from client.scenes.fleet_stage import (EVERYWHERE, NEVER, ON_POSTGRESQL, Fleet, held_by, printed,
                                        wait_for_signal)
-from client.scenes.scene_stage import holds_for, plays
+from client.scenes.scene_stage import STEADY, holds_for, plays
 from program import wait_until
 
 
 @EVERYWHERE
 def test_a_drain_waits_for_work_and_admissions_but_only_of_its_own_shard(stage):
-    fleet = Fleet(stage, 3)
+    fleet = Fleet(stage, 3, STEADY)
     a, key = fleet.alone("stuck"), next(fleet.keys_of(1))
     request = a.send(f"admit {key} pause").paused()
     leave = a.send("leave")
@@ -43,7 +43,7 @@ def test_after_the_drain_time_a_shard_is_released_and_its_writes_are_refused(sta
 
 @EVERYWHERE
 def test_closing_the_session_waits_for_the_drain(stage):
-    a = Fleet(stage, 1).alone("stuck", drain=6000)
+    a = Fleet(stage, 1, STEADY).alone("stuck", drain=6000)
     began = time.monotonic()
     a.close()
 
@@ -80,7 +80,7 @@ def test_a_release_neither_waits_for_nor_joins_an_open_transaction(stage):
 
 @EVERYWHERE
 def test_a_lost_shard_is_not_taken_again_while_its_work_runs(stage):
-    fleet = Fleet(stage, 2)
+    fleet = Fleet(stage, 2, STEADY)
     a = fleet.alone("stuck")
     fleet.depose(0)
 
@@ -146,7 +146,7 @@ def test_the_default_isolation_level_does_not_matter(stage, place_server):
 
 @ON_POSTGRESQL
 def test_a_member_that_froze_inside_an_open_does_not_keep_the_key(stage):
-    fleet = Fleet(stage, 1)
+    fleet = Fleet(stage, 1, STEADY)
     port, proxy = stage.proxy()
     a = fleet.alone(port=port)
     b = fleet.join("b")
@@ -174,7 +174,7 @@ def test_hundreds_of_writing_shards_share_four_connections(stage):
 
 @ON_POSTGRESQL
 def test_transactions_that_hang_delay_no_poll_and_keep_no_turn_after_a_release(stage):
-    fleet = Fleet(stage, 3)
+    fleet = Fleet(stage, 3, STEADY)
     releases = [fleet.take(1), fleet.take(2)]
     a = fleet.join("a", drain=0)
     wait_until(lambda: held_by(a) == [0])

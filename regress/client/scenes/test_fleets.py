@@ -24,7 +24,7 @@ def test_a_member_serves_the_keys_of_its_shards_until_it_leaves(stage):
 
 @EVERYWHERE
 def test_a_member_reuses_slots_and_joins_again_without_its_key(stage):
-    fleet = Fleet(stage, 2)
+    fleet = Fleet(stage, 2, STEADY)
     a = fleet.alone(warmup=NEVER)
     owners = fleet.owners()
     for _ in range(3):
@@ -39,7 +39,7 @@ def test_a_member_reuses_slots_and_joins_again_without_its_key(stage):
 
 @EVERYWHERE
 def test_the_older_member_has_the_larger_quota_and_the_newest_shards_go(stage):
-    fleet = Fleet(stage, 13)
+    fleet = Fleet(stage, 13, STEADY)
     fleet.take(5)
     leave = fleet.take("member/13/0")  # sorts first by key
     a = fleet.join("a")
@@ -77,12 +77,12 @@ def test_what_only_one_poll_can_see_moves_nothing(stage):
 
 @EVERYWHERE
 def test_a_new_process_waits_for_its_warmup_unless_it_is_needed(stage):
-    fleet = Fleet(stage, 4)
+    fleet = Fleet(stage, 4, STEADY)
     a = fleet.alone(warmup=NEVER)  # no shard was taken
     fleet.join("b", warmup=NEVER)
     holds_for(1, lambda: list(fleet.members().values()) == ["a"])
 
-    c, began = stage.actor("c"), time.monotonic()
+    c, began = stage.actor("c", STEADY), time.monotonic()
     assert c.ask("join 4 0 1500 idle") == "ok"
     wait_until(lambda: "c" in fleet.members().values())
     assert time.monotonic() - began > 1.4
@@ -94,7 +94,7 @@ def test_a_new_process_waits_for_its_warmup_unless_it_is_needed(stage):
 
 @EVERYWHERE
 def test_a_join_a_sigterm_and_a_kill_each_make_the_fewest_moves(stage):
-    fleet = Fleet(stage, 6)
+    fleet = Fleet(stage, 6, STEADY)
     a, b = fleet.grow("a", "b", work="write")
     two = fleet.settle(a=3, b=3)
     fleet.join("c")
@@ -113,7 +113,7 @@ def test_a_join_a_sigterm_and_a_kill_each_make_the_fewest_moves(stage):
 
 @EVERYWHERE
 def test_a_frozen_member_loses_its_shards_and_writes_no_more(stage):
-    fleet = Fleet(stage, 4)
+    fleet = Fleet(stage, 4, STEADY)
     a, _ = fleet.grow("a", "b", work="write")
     before = fleet.settle(a=2, b=2)
     stage.freeze(a)
@@ -130,7 +130,7 @@ def test_a_frozen_member_loses_its_shards_and_writes_no_more(stage):
 
 @EVERYWHERE
 def test_a_wrong_size_is_an_error_and_disturbs_nobody(stage):
-    fleet = Fleet(stage, 4)
+    fleet = Fleet(stage, 4, STEADY)
     fleet.alone()
     before, b = fleet.leased(), stage.actor("b")
     assert [b.ask(f"join {size} 0 0 idle") for size in (0, 4097, 5)] == ["other", "other", "setup"]
@@ -164,7 +164,7 @@ def test_work_that_fails_stops_only_its_shard(stage):
 
 @EVERYWHERE
 def test_work_that_keeps_failing_is_tried_less_and_less_often(stage):
-    a, began = stage.actor(), time.monotonic()
+    a, began = stage.actor(lease=STEADY), time.monotonic()
     assert a.ask("join 1 0 0 broken") == "ok"
 
     wait_until(lambda: len(printed(a, "gained")) >= 4)
@@ -173,7 +173,7 @@ def test_work_that_keeps_failing_is_tried_less_and_less_often(stage):
 
 @EVERYWHERE
 def test_work_that_returns_keeps_its_shard_until_that_is_released(stage):
-    fleet = Fleet(stage, 2)
+    fleet = Fleet(stage, 2, STEADY)
     a = fleet.alone("return")
     holds_for(1, lambda: fleet.owners() == {0: ("a", 1), 1: ("a", 1)})
 

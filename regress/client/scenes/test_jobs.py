@@ -33,8 +33,6 @@ def test_a_tick_that_is_done_is_skipped_while_the_key_is_held(stage):
 @minimal
 def test_losers_wait_and_repeat_only_a_run_that_crashed(stage):
     a, b, c = stage.actor("a", SHORT), stage.actor("b", 60000), stage.actor("c", 60000)
-    for actor in a, b, c:
-        actor.warm_up()
     a.send("once k 1 0 pause").paused()
     second = b.send("once k 1 - pause")
     wait_until(lambda: stage.line() == ["a", "b"])
@@ -62,7 +60,9 @@ def test_a_deposed_run_does_not_count(stage):
 @pytest.mark.sqlite_file_of("0.3.0")
 def test_old_and_new_hosts_store_one_result_for_each_of_100_ticks(stage):
     clients, dice = [stage.client, f"{stage.client}@0.3.0"] * 2, random.Random(1)
-    hosts = [stage.actor(label, 1000, client) for label, client in zip("abcd", clients)]
+    # The actors of 0.3.0 lack the verb of the warm-up.
+    hosts = [stage.actor(label, 1000, client, cold="@" in client)
+             for label, client in zip("abcd", clients)]
     for tick in range(100):
         index, fate = dice.randrange(len(hosts)), dice.choice(["kill", "freeze", None, None])
         victim, others = hosts[index], hosts[:index] + hosts[index + 1:]
@@ -73,7 +73,7 @@ def test_old_and_new_hosts_store_one_result_for_each_of_100_ticks(stage):
             first.paused()
         if fate == "kill":
             victim.program.kill()
-            hosts[index] = stage.actor("new", 1000, clients[index])
+            hosts[index] = stage.actor("new", 1000, clients[index], cold="@" in clients[index])
         elif fate:
             stage.freeze(victim)
         rest = [host.send(f"once k {tick} -") for host in others]

@@ -13,7 +13,7 @@ from program import wait_until
 @minimal
 def test_an_owner_keeps_its_key_when_its_connections_are_cut(stage):
     port, proxy = stage.proxy()
-    a = stage.actor(port=port)
+    a = stage.actor(lease=STEADY, port=port)
     assert [a.ask("acquire k 0"), a.ask("write k 1")] == ["1", "ok"]
     proxy("cut")
 
@@ -67,7 +67,7 @@ def test_a_transaction_that_begins_on_a_silent_connection_frees_its_place(stage,
 @pytest.mark.parametrize("client, engine", [("go_pool", "postgresql")])
 def test_the_error_names_a_pgxpool_of_one(stage, monkeypatch):
     monkeypatch.setenv("MOST_CONNECTIONS", "1")
-    a = stage.actor()
+    a = stage.actor(lease=STEADY, cold=True)  # Its first call is to miss its deadline.
     a.send("lead k")
     outage = wait_until(lambda: re.search("cannot use the database.*\n", a.said()))
     assert "pool_max_conns" in outage[0]
@@ -77,7 +77,7 @@ def test_the_error_names_a_pgxpool_of_one(stage, monkeypatch):
 @minimal
 def test_without_a_server_the_key_is_lost_and_no_call_hangs(stage):
     port, proxy = stage.proxy()
-    a = stage.actor(lease=SHORT, port=port).warm_up()
+    a = stage.actor(lease=SHORT, port=port)
     assert [a.ask("acquire k 0"), a.ask("acquire j 0")] == ["1", "1"]
     write = a.send("write j late pause").paused()
     proxy.program.freeze()
@@ -146,7 +146,7 @@ def test_an_acquire_that_is_cancelled_as_it_wins_leaves_no_lease(stage):
 @minimal
 def test_twenty_waiters_on_a_pool_of_one_do_not_depose_the_leader(stage, place_server):
     with Pooler(place_server) as pooler:
-        a, *others = (stage.actor(label, host=pooler.folder, port=pooler.port)
+        a, *others = (stage.actor(label, STEADY, host=pooler.folder, port=pooler.port)
                       for label in "abcde")
         keys = "ghijk"  # a session's waiters for one key would poll as one
         for key in keys:

@@ -6,8 +6,8 @@ import uuid
 
 from client.scenes.error_cases import over_tls, server_with_tls
 from client.scenes.fleet_stage import NEVER, Fleet, held_by
-from client.scenes.scene_stage import (EVERYWHERE, ON_POSTGRESQL, SHORT, holds_for, minimal, plays,
-                                       stage_on)
+from client.scenes.scene_stage import (EVERYWHERE, ON_POSTGRESQL, SHORT, STEADY, holds_for, minimal,
+                                       plays, stage_on)
 from databases import open_database
 from pghost import LOOPBACK
 from pgserver import USER
@@ -140,12 +140,12 @@ def test_leaders_and_members_outlast_a_stopped_a_full_and_a_read_only_server(cli
 
 @plays("postgresql", "sql", without={"cpp"})
 def test_a_member_that_joins_in_an_outage(stage):
-    fleet = Fleet(stage, 2)
+    fleet = Fleet(stage, 2, STEADY)
     fleet.alone()
     port, order = stage.proxy()
     order("refuse 57P03 the database system is starting up")
     leaving = fleet.join("c", warmup=2000, port=port, late=True)
-    misfit = Fleet(stage, 3).join("d", port=port, late=True)
+    misfit = Fleet(stage, 3, STEADY).join("d", port=port, late=True)
     waiting = misfit.send("wait")
     assert leaving.ask("leave") == "ok"
     # It starts last, because it would log the outage again after 10 s.

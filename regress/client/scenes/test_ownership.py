@@ -3,7 +3,8 @@ import time
 
 import pytest
 from client.scenes import cast
-from client.scenes.scene_stage import ENGINES, EVERYWHERE, ON_POSTGRESQL, SHORT, minimal, plays
+from client.scenes.scene_stage import (ENGINES, EVERYWHERE, ON_POSTGRESQL, SHORT, STEADY, minimal,
+                                       plays)
 from program import wait_until
 
 
@@ -50,7 +51,7 @@ def test_a_paused_owner_is_replaced_and_writes_nothing(stage):
 @ON_POSTGRESQL
 @minimal
 def test_an_owner_paused_in_its_transaction_blocks_nobody_and_is_refused(stage):
-    a, b = stage.actor("a", SHORT).warm_up(), stage.actor("b", 60000)
+    a, b = stage.actor("a", SHORT), stage.actor("b", 60000)
     assert a.ask("acquire k 0") == "1"
     late = a.send("write k late pause").paused()
     a.program.freeze()
@@ -74,7 +75,7 @@ def test_a_transaction_that_the_application_has_replaced_is_no_success(stage):
 @EVERYWHERE
 @minimal
 def test_a_killed_owner_and_a_killed_waiter_are_passed(stage):
-    a, b, c = stage.actor("a", SHORT), stage.actor("b"), stage.actor("c")
+    a, b, c = stage.actor("a", SHORT), stage.actor("b", STEADY), stage.actor("c")
     assert a.ask("acquire k 0") == "1"
     b.send("acquire k -")
     wait_until(lambda: "b" in stage.line())
@@ -151,7 +152,7 @@ def test_a_waiter_delays_neither_vacuum_nor_an_index(stage):
 def test_the_default_isolation_level_does_not_matter(stage):
     stage.database.rows(f"ALTER DATABASE {stage.address['dbname']}"
                         " SET default_transaction_isolation = 'repeatable read'")
-    a, b = stage.actor("a"), stage.actor("b")
+    a, b = stage.actor("a"), stage.actor("b", STEADY)
     orders = "acquire k 0", f"{stage.append} k x", "write k a", "release k"
     assert [a.ask(order) for order in orders] == ["1", stage.idx(1), "ok", "ok"]
 

@@ -23,7 +23,7 @@ def share_the_work(stage, client_of_a):
             "other", "ran", "skipped", f"overtaken:{tick}"]
     assert stage.notes("j") == ["7", "8"]
 
-    frozen = stage.actor("frozen", SHORT, client_of_a).warm_up()
+    frozen = stage.actor("frozen", SHORT, client_of_a)
     assert frozen.ask("acquire f 0") == "1"
     late = frozen.send("write f late pause").paused()
     stage.freeze(frozen)

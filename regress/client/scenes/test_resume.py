@@ -227,7 +227,7 @@ def test_no_claim_by_an_owner_that_was_frozen_beyond_its_trust(stage):
 @minimal
 def test_no_claim_by_an_owner_that_had_stalled(stage):
     port, proxy = stage.proxy()
-    a = stage.actor(max_stall=STEADY, port=port)
+    a = stage.actor(lease=STEADY, max_stall=STEADY, port=port)
     a.lead("k")
     proxy("bar fence_release")
     a.hang("k until-loss")
@@ -327,7 +327,7 @@ def test_free_and_new_keys_wait_and_so_does_one_that_plain_sql_releases(stage):
 
     assert [a.ask(f"acquire {key} 0") for key in ("k", "free", "new")] == ["contended"] * 3
     b.send("lead k")
-    waiting = [b, Fleet(stage, 2).join("c")] if stage.has("fleets") else [b]
+    waiting = [b, Fleet(stage, 2, STEADY).join("c", cold=True)] if stage.has("fleets") else [b]
     wait_until(lambda: all("failover_wait" in actor.said() for actor in waiting))
     holds_for(1, lambda: {actor.said().count("failover_wait") for actor in waiting} == {1})
     assert a.said().count("failover_wait") == 3 and not b.terms()

@@ -86,7 +86,7 @@ def test_the_members_of_a_fleet_see_each_other(stage):
 @ON_POSTGRESQL
 @minimal
 def test_an_owner_that_is_frozen_in_a_transaction_is_evicted(stage):
-    a, b = stage.actor("a", SHORT).warm_up(), stage.actor("b", 60000)
+    a, b = stage.actor("a", SHORT), stage.actor("b", 60000)
     assert a.ask("acquire k 0") == "1"
     late = a.send("write k late pause").paused()
     a.program.freeze()

@@ -38,7 +38,7 @@ def test_owners_and_leaders_go_on_after_a_restart(client, own, start):
 def test_after_a_failover_an_owner_is_refused_and_acquires_again(stage_with_standby):
     stage = stage_with_standby
     stage.set_failover_wait(1000)
-    a = stage.actor()
+    a = stage.actor(lease=STEADY)
     assert [a.ask("acquire k 0"), a.ask(f"{stage.append} k x")] == ["1", stage.idx(1)]
     stage.fail_over()
 
@@ -49,7 +49,7 @@ def test_after_a_failover_an_owner_is_refused_and_acquires_again(stage_with_stan
 
 
 def play_on_0_2_0(stage):
-    a, b = stage.actor("a"), stage.actor("b")
+    a, b = stage.actor("a", STEADY), stage.actor("b", STEADY)
     assert [a.ask("hold k 3"), a.ask("append k0 x"), a.ask("write k1 a")] == ["ok", "1", "ok"]
     assert [b.ask("acquire k0 0"), b.ask("claim k2 5")] == ["contended", "5"]
     waiting = b.send("acquire k0 -")

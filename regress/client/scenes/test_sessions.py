@@ -10,7 +10,7 @@ from timing_vectors import BATCH
 @EVERYWHERE
 @minimal
 def test_a_deposed_key_is_reported_and_the_others_stay(stage):
-    a = stage.actor()
+    a = stage.actor(lease=STEADY, cold=True)  # A warm-up would leave a third connection.
     assert a.ask("hold k 100") == "ok"
     assert stage.has_two_connections()
     stage.one("SELECT fence_depose('scene', 'k7')")
@@ -79,7 +79,7 @@ def test_a_burst_of_transactions_leaves_few_connections(stage):
 @ON_POSTGRESQL
 @minimal
 def test_an_open_transaction_delays_neither_renewals_nor_other_keys(stage):
-    a = stage.actor()
+    a = stage.actor(lease=STEADY)
     assert a.ask("acquire k 0") == "1"
     slow = a.send("write k slow pause").paused()
     orders = "acquire j 0", f"{stage.append} j x", "write j quick"

@@ -13,7 +13,7 @@ LONG_ON_POSTGRESQL = plays("postgresql", "sql", without={"cpp"}, long=True)
 
 
 def stalling(stage, label="a", **options):
-    return stage.actor(label, max_stall=STEADY, **options)
+    return stage.actor(label, STEADY, max_stall=STEADY, **options)
 
 
 def open_transactions(stage):
@@ -59,8 +59,10 @@ def test_progress_keeps_a_key_and_nothing_else_does(stage):
 @pytest.mark.timeout(300)
 def test_without_the_option_hung_work_is_logged_and_keeps_its_key(stage):
     port, proxy = stage.proxy()
-    hung, owner, silent = stage.actor("hung"), stage.actor(), stage.actor("silent", port=port)
-    content, member = stage.actor("content", max_stall="inf"), Fleet(stage, 1).alone("write")
+    hung, owner = stage.actor("hung", STEADY), stage.actor(lease=STEADY)
+    silent = stage.actor("silent", STEADY, port=port)
+    content = stage.actor("content", STEADY, max_stall="inf")
+    member = Fleet(stage, 1, STEADY).alone("write")
     for actor, key in (hung, "hung"), (silent, "silent"), (content, "content"):
         actor.lead(key)
     assert owner.ask("acquire owned 0") == "1"
@@ -164,7 +166,7 @@ def test_the_end_of_max_hold_cancels_a_statement_too(stage):
                          " granted AND database = (SELECT oid FROM pg_database"
                          " WHERE datname = current_database())")
 
-    a = stage.actor(lease=SHORT).warm_up()
+    a = stage.actor(lease=SHORT)
     stage.database.rows("BEGIN; LOCK work")
     assert a.ask("acquire k 0 500") == "1"
     write = a.send("write k late")
@@ -219,7 +221,7 @@ def test_work_restarts_after_a_long_statement_and_after_a_silent_connection(stag
 # database/sql ends such a transaction with the work's context.
 @plays("postgresql", "sql", without={"cpp", *cast.GO}, long=True)
 def test_on_the_applications_connection_the_successor_evicts_only_an_idle_transaction(stage):
-    a, b = stalling(stage), stage.actor("b")
+    a, b = stalling(stage), stage.actor("b", STEADY)
     for key, step in ("idle", "pause"), ("busy", "slow:a"):
         a.send(f"job {key} 1 - 0 begin:a assert:a insert:a {step}").paused()
 
@@ -232,7 +234,7 @@ def test_on_the_applications_connection_the_successor_evicts_only_an_idle_transa
 
 @LEADERS
 def test_a_stalled_shard_is_taken_again_before_its_drain_ends_and_the_others_stay(stage, client):
-    fleet = Fleet(stage, 2)
+    fleet = Fleet(stage, 2, STEADY)
     a = fleet.alone("write", max_stall=STEADY)
     hang = a.hang("0 stuck")
 
@@ -243,7 +245,7 @@ def test_a_stalled_shard_is_taken_again_before_its_drain_ends_and_the_others_sta
 
 @plays(*ENGINES, without={"cpp"}, long=True)
 def test_a_member_leaves_if_a_shard_stalls_beside_its_earlier_work(stage):
-    fleet = Fleet(stage, 2)
+    fleet = Fleet(stage, 2, STEADY)
     a = fleet.alone("write", drain=500, max_stall=STEADY)
     waiting = a.send("wait")
     a.hang("0 deaf")
@@ -257,7 +259,7 @@ def test_a_member_leaves_if_a_shard_stalls_beside_its_earlier_work(stage):
 
 @plays(*ENGINES, without={"cpp"}, long=True)
 def test_a_shard_without_work_stalls_only_during_an_admission(stage):
-    fleet = Fleet(stage, 4)
+    fleet = Fleet(stage, 4, STEADY)
     a = fleet.alone("return", max_stall=STEADY)
     hung, logging, late = (next(fleet.keys_of(shard)) for shard in range(3))
     assert a.ask(f"open 1 {logging}") == "1"
@@ -275,7 +277,7 @@ def test_a_shard_without_work_stalls_only_during_an_admission(stage):
 
 @LONG_ON_POSTGRESQL
 def test_waiting_for_a_shared_connection_is_no_stall(stage):
-    fleet = Fleet(stage, 3)
+    fleet = Fleet(stage, 3, STEADY)
     a = fleet.alone("write", max_stall=STEADY)
     a.hang("0 statement")
     a.hang("1 statement")

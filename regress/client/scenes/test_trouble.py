@@ -131,7 +131,8 @@ def test_each_kind_of_trouble_is_outlasted_and_logged(client, engine, own, start
     with stage_on(own, client, start) as stage:
         Fleet(stage, 1).take("held")
         port, proxy = stage.proxy()
-        started = {role: start_waiting(stage, role, port=port) for role in roles(stage)}
+        started = {role: start_waiting(stage, role, lease=STEADY, port=port)
+                   for role in roles(stage)}
         actors = {role: actor for role, (actor, _) in started.items()}
         calls, programs = [call for _, call in started.values()], []
         if client == "cpp":
@@ -139,7 +140,7 @@ def test_each_kind_of_trouble_is_outlasted_and_logged(client, engine, own, start
                                   stage.url(port=port), "scene", "held", "--", "true"))
             await_answer(stage, "run")
         else:
-            calls.append(stage.actor("leader", port=port).lead("k"))
+            calls.append(stage.actor("leader", STEADY, port=port).lead("k"))
         programs += [actor.program for actor in stage.actors]
 
         all_log(BEGINS, "refuse XX000 could not reach the compute node", "cut")
