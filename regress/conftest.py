@@ -10,7 +10,7 @@ from scene import Scene
 from sql_edition import APP, SqlServer
 from templates import renew_database
 
-pytest_plugins = ["clusters", "gtest_cases", "parts", "places", "schedule", "server_logs", "skips"]
+pytest_plugins = ["clusters", "gtest_cases", "marks", "places", "schedule", "server_logs", "skips"]
 
 # Worker processes that tests start import the same helpers.
 os.environ["PYTHONPATH"] = f"{TOP}/regress:{TOP}/regress/support:{TOP}/scripts"

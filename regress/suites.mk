@@ -64,7 +64,7 @@ WAITING_WORKERS := $(if $(filter 1,$(JOBS)),3,6)
 pytest = mkdir -p $(BUILD)/pytest && $(PYTHON) -m pytest -c regress/pytest.ini -n $(WORKERS) --dist loadfile \
   --basetemp=$(BUILD)/pytest/$(THIS_PART) --junitxml=$(BUILD)/results/$(THIS_PART)/$(1).xml $(PYTEST_FLAGS)
 THIS_PART = $(@:part-%=%)
-# Runs the tests that support/parts.py gives to the part.
+# Runs the tests that support/marks.py gives to the part.
 RUN_PART = $(call pytest,tests) --part $(THIS_PART)
 
 # The longest compilations first, so that no core ends with one of them alone. The command's must

@@ -83,7 +83,8 @@ def test_no_claim_after_a_release_in_a_transaction(run_tests):
 
 @pytest.mark.parametrize("engine", ["postgresql", "sql"])
 @pytest.mark.parametrize("installed, folder", [
-    ("0.3.0", "api"), ("0.4.0", "api"), ("0.5.0", "api"), ("0.6.0", "api"), ("0.6.0", "native")])
+    *(pytest.param(version, "api", id=version) for version in ("0.3.0", "0.4.0", "0.5.0", "0.6.0")),
+    ("0.6.0", "native")])
 def test_a_program_for_a_release_on_its_server(run_tests, installed, folder):
     program = newest_program(folder, "test", "-c", "-vet=off")
     test = f"TestWrittenFor{installed.replace('.', '')}"

@@ -20,7 +20,6 @@ MARKS = (
     "needs_server(build): it has a meaning only on 'asserts' or 'pg18'",
     "plain_build: it cannot run under a sanitizer or valgrind",
     "sql_edition: it uses the SQL edition, which the server with assertions does not run")
-OLDER_LIBRARIES = {"debian": "main", "oldest": "oldest"}
 SANITIZED = ("*.cc", "client/test_cli*")
 # `make check-all` repeats these on the other servers, also without the mark every_build.
 SERVER_SUITES = ("pg/*", "portable/*", "conformance/differential/test_implementations.py")
@@ -42,18 +41,19 @@ def builds_of(item: pytest.Item) -> tuple[set[str], set[str]]:
     mark = item.get_closest_marker
     if server := mark("needs_server"):
         return set(server.args), set()
-    if newest := mark("newest"):
-        return {"newest"}, {OLDER_LIBRARIES[name] for name in newest.kwargs.values()}
     if is_in(item, ("support/test_tidy.py",)):
         return {"tidy"}, set()
     if is_in(item, SANITIZED) and not mark("plain_build"):
         return {"asan"}, set() if mark("gtest") else {"main"}
     is_sql = mark("sql_edition") or is_in(item, ("portable/*",))
     servers = {"pg18"} if is_sql else {"pg18", "asserts"}
-    if mark("every_build"):
-        return {"main", *servers}, set()
     is_repeated = is_in(item, SERVER_SUITES) and not is_in(item, ONLY_DEBIANS_SERVER)
-    return {"main"}, servers if is_repeated else set()
+    repeats = servers if is_repeated else set()
+    if newest := mark("newest"):
+        # The other servers run with Debian's libraries.
+        older = {None: set(), "debian": {"main", *repeats}, "oldest": {"oldest"}}
+        return {"newest"}, older[newest.kwargs.get("also")]
+    return ({"main", *servers}, set()) if mark("every_build") else ({"main"}, repeats)
 
 
 def parts_of(item: pytest.Item) -> set[str]:
