@@ -65,7 +65,7 @@ pytest = mkdir -p $(BUILD)/pytest && $(PYTHON) -m pytest -c regress/pytest.ini -
   --basetemp=$(BUILD)/pytest/$(THIS_PART) --junitxml=$(BUILD)/results/$(THIS_PART)/$(1).xml $(PYTEST_FLAGS)
 THIS_PART = $(@:part-%=%)
 # Runs the tests that support/marks.py gives to the part.
-RUN_PART = $(call pytest,tests) --part $(THIS_PART)
+RUN_PART = $(call pytest,tests) --part=$(THIS_PART)
 
 # The longest compilations first, so that no core ends with one of them alone. The command's must
 # not have to wait for the script that it embeds.
@@ -92,7 +92,7 @@ suites = $(or $(FENCE_TEST_FOLDER),$(addprefix regress/,$(1)),$(EVERY_SUITE))
 # ---- the commands ----------------------------------------------------------
 
 # Each part can run alone, in a fresh clone. The hosted workflow runs them side by side.
-GATE := quick tidy main newest asan asserts pg18
+GATE := quick tidy asserts asan newest pg18 main
 COMBINATIONS := long-main long-scenes long-newest long-oldest long-asserts long-pg18
 BEYOND_THE_GATE := long-tidy $(COMBINATIONS) long-asan majors mutants ha platforms threads model fuzz packages
 PARTS := $(GATE) $(BEYOND_THE_GATE) valgrind
@@ -126,11 +126,12 @@ lint: all-built  ## run the linters and type checkers
 part-quick: built
 	@$(RUN_PART) $(call suites)
 
-part-main: export STRESS_SECONDS ?= 8
+part-main: export STRESS_SECONDS ?= 5
 part-main: all-built
 	@$(RUN_PART) -n $(WAITING_WORKERS) $(call suites)
 
 part-long-main: all-built
+	@scripts/deps long
 	@$(RUN_PART) $(call suites)
 
 # Scenes mostly wait, some for five minutes, so more of them run side by side.
@@ -147,7 +148,7 @@ part-newest: built newest-libraries
 part-long-newest: all-built newest-libraries
 	@$(RUN_PART) $(call suites)
 ifndef FENCE_TEST_FOLDER
-	@$(call pytest,others) --part quick --part main --part long-main -m 'not newest' regress/client/python \
+	@$(call pytest,others) --part=quick --part=main --part=long-main -m 'not newest' regress/client/python \
 	  $(patsubst %,regress/docs/test_%.py,readme guides tutorial sqlite_documents examples_actors examples_outside_store)
 	@$(call pytest,scenes) -n $(WAITING_WORKERS) -m 'not long' -k python regress/client/scenes
 endif
@@ -224,7 +225,7 @@ ASAN := $(abspath $(BUILD))/asan
 # tests are linked from their ordinary objects.
 part-asan part-long-asan: all-built
 	@$(call clang_variant,asan,$(SANITIZE),$(SANITIZER_RUNTIME)) TEST_OBJ=$(TEST_OBJ) \
-	  $(addprefix $(BUILD)/asan/,client/fence regress/core regress/sqlite regress/client) sqlite
+	  $(addprefix $(BUILD)/asan/,$(if $(findstring long,$@),client/fence) regress/core regress/sqlite regress/client) sqlite
 	@export FENCE_COMMAND=$(ASAN)/client/fence; \
 	  $(RUN_PART) -n $(WAITING_WORKERS) --programs=$(ASAN) $(call suites,client sqlite core)
 

@@ -8,8 +8,10 @@ import subprocess
 import pytest
 import variant
 from commands import succeed
+from marks import first_in_gate
 from pgserver import Server
 from pooler import PORT, Pooler
+from release import VERSIONS
 from sql_edition import APP, SqlServer
 
 
@@ -38,12 +40,12 @@ def test_what_its_page_shows_compiles():
         f"void shown(int64_t epoch) {{ {''.join(shown)} }}")
 
 
-@pytest.fixture(name="release", scope="module", params=["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"])
+@pytest.fixture(name="release", scope="module", params=VERSIONS[1:])
 def each_release(request):
     return request.param
 
 
-@pytest.fixture(name="old_program", scope="module", params=["recompiled", "relinked"])
+@pytest.fixture(name="old_program", scope="module", params=first_in_gate(["relinked", "recompiled"]))
 def program_written_for_a_release(release, request, tmp_path_factory):
     """With the headers of that release, it stands for a binary that meets a newer library."""
     folder, library = tmp_path_factory.mktemp("program"), variant.built("client")

@@ -85,6 +85,7 @@ def test_job_keys_get_no_series_and_are_not_read_at_each_scrape(site):
     assert not re.search("ERROR|FATAL|LOG", site.server.log().removeprefix(log))
 
 
+@pytest.mark.long
 def test_each_alert_fires_and_stays_quiet_when_it_should(site):
     database, server = site.database, site.server
     assert f"{len(ALERTS)} rules found" in succeed("promtool", "check", "rules",

@@ -11,15 +11,14 @@ QUICK, EVERY_BUILD = pytest.mark.quick, pytest.mark.every_build
 DATABASES = {
     "sqlite": (Sqlite(), [QUICK]),
     "postgresql": (Postgresql(), [QUICK, EVERY_BUILD]),
-    "partitioned": (Postgresql("SET fence.entry_partitions = 3; CREATE EXTENSION fence"),
-                    [EVERY_BUILD]),
+    "partitioned": (Postgresql("SET fence.entry_partitions = 3; CREATE EXTENSION fence"), []),
     # A package upgrade replaces the library before anyone runs ALTER EXTENSION.
     **{f"not_upgraded_{version.replace('.', '_')}":
        (Postgresql(f"CREATE EXTENSION fence VERSION '{version}'"),
         [pytest.mark.long] if version in release.VERSIONS[1:-1] else [])
        for version in release.VERSIONS},
     "sql": (SqlEdition(), [QUICK, EVERY_BUILD, pytest.mark.sql_edition]),
-    "sql_pinned": (SqlEdition("SELECT fence.fence_pin_search_path()"), []),
+    "sql_pinned": (SqlEdition("SELECT fence.fence_pin_search_path()"), [pytest.mark.long]),
 }
 NEEDS_UPGRADE = {"delegations_late", "leases", "leases_transaction", "leases_extension",
                  "driver_arguments", "policy"}

@@ -8,6 +8,8 @@ from commands import BUILD, succeed
 from docs import public_names
 from pgserver import TOP
 
+pytestmark = pytest.mark.long
+
 LANGUAGES = ["python", "node", "go", "cpp"]
 # A field or a parameter: - **`name`** (`type`, default `value`): description
 ITEM = re.compile(r"^- \*\*`(.*?)`\*\*(?: \(.*?[`)]\)(?=:|$))?(.*)", re.M)

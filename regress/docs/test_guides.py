@@ -3,10 +3,13 @@ import re
 import subprocess
 import sys
 
+import pytest
 import readme_leader
 import transcript
 import variant
 from program import LONGEST, wait_until
+
+pytestmark = pytest.mark.long
 
 GUIDES = transcript.TOP / "docs/guide"
 

@@ -23,6 +23,8 @@ from program import LONGEST, wait_until
 from replica import Replica
 from silent_host import SilentHost
 
+pytestmark = pytest.mark.long
+
 HERE = Path(__file__).with_name("several_hosts")
 CHECKLIST, FAILOVER = ((transcript.TOP / "docs/operations" / name).read_text(encoding="utf-8")
                        for name in ("production.md", "failover.md"))

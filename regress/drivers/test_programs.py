@@ -87,6 +87,7 @@ def server_with_a_port():
         yield server
 
 
+@pytest.mark.long
 @each(POSTGRESQL)
 def test_postgresql(tcp_server, driver):
     command = POSTGRESQL[driver]()
@@ -192,6 +193,7 @@ def test_the_guide_finds_the_code_as_the_programs_do():
         assert any(all(text in program for text in row) for program in programs), row
 
 
+@pytest.mark.long
 def test_the_java_leader(tcp_server, start, tmp_path):
     folder, server = variant.TOP / "examples/postgresql/leader", tcp_server
     driver = jar("postgresql")

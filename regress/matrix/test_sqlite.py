@@ -15,7 +15,7 @@ from matrix.calls import ALONE, A, Call
 from matrix.sqlite_calls import ON_SQLITE
 from matrix.sqlite_contexts import CONTEXTS, SCHEMA, Context, statement
 
-LONG = "first_in_savepoint", "first_in_upsert"
+LONG = "first_in_block", "first_in_savepoint", "first_in_upsert", "attached_in_block"
 INTERNAL = re.compile(r"fence(_statements|(_main)?_transaction|_\w+_v\d+)?")
 
 

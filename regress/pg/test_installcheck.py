@@ -49,6 +49,7 @@ def test_output_is_as_expected(path, results):
         pytest.fail("".join(difflib.unified_diff(expected, printed, "expected", "printed")))
 
 
+@pytest.mark.long
 def test_it_passes_with_the_settings_of_a_new_cluster_and_any_superuser(tmp_path, monkeypatch):
     monkeypatch.setattr("pgserver.USER", "somebody")
     monkeypatch.setattr(Server, "initdb", INITDB)  # The copied clusters belong to postgres.

@@ -37,10 +37,10 @@ def copy(source: Path, target: Path) -> None:
     subprocess.run(["cp", "-a", source, target], check=True)
 
 
-def initdb_with_fence(server: Server) -> None:
+def initdb_with_fence(server: Any) -> None:
     """Another server installs it, so that this one's settings and log do not get into the copy."""
-    original: Any = type(server)(build=server.build, extension=server.extension,
-                                 pg_config=server.pg_config)
+    original = type(server)(build=server.build, extension=server.extension,
+                            pg_config=server.pg_config)
     original.initdb = functools.partial(INITDB, original)
     try:
         ENTER(original).sql(f"ALTER DATABASE {DATABASE} RENAME TO {COPY}", "postgres")
@@ -59,7 +59,7 @@ class Clusters:
         # Each cluster has its kind, and the data directory that was last copied from it.
         self.clusters: dict[Path, tuple[object, Path]] = {}
 
-    def fill(self, server: Server, kind: object, create: Callable[[Server], None]) -> None:
+    def fill(self, server: Any, kind: object, create: Callable[[Server], None]) -> None:
         cluster = next((one for one, (its_kind, data) in self.clusters.items()
                         if its_kind == kind and not data.exists()), None)
         if cluster:

@@ -5,7 +5,7 @@ build is the part `long-BUILD`. ../suites.mk prepares each build, and selects wi
 import re
 from fnmatch import fnmatch
 from pathlib import Path
-from typing import Optional
+from typing import Any, Iterable, Optional
 
 import pytest
 
@@ -20,20 +20,30 @@ MARKS = (
     "needs_server(build): it has a meaning only on 'asserts' or 'pg18'",
     "plain_build: it cannot run under a sanitizer or valgrind",
     "sql_edition: it uses the SQL edition, which the server with assertions does not run")
-SANITIZED = ("*.cc", "client/test_cli*")
+# Each of these patterns is the beginning of a test's ID.
+COMMAND_TESTS = ("client/test_cli[._]",)
 # `make check-all` repeats these on the other servers, also without the mark every_build.
-SERVER_SUITES = ("pg/*", "portable/*", "conformance/differential/test_implementations.py")
-# These need extensions or a data directory that only Debian's PostgreSQL 15 can load.
-ONLY_DEBIANS_SERVER = ("pg/citus/*", "pg/admin/test_upgrade.py", "pg/tools/test_cron.py",
-                       "pg/tools/test_maintenance.py", "portable/neighbours/*")
+SERVER_SUITES = ("pg/", "portable/", "conformance/differential/test_implementations.py",
+                 "conformance/test_conformance.py::*partitioned-")
+# These need an extension, a data directory or a setting of Debian's PostgreSQL 15.
+ONLY_DEBIANS_SERVER = ("pg/citus/", "pg/admin/test_upgrade.py", "pg/tools/test_cron.py",
+                       "pg/tools/test_maintenance.py", "portable/neighbours/",
+                       "*/test_doctor.py::test_setting_that_takes_a_restart")
 # Collecting every file takes each worker 12 s, so these parts read only files that have the word.
 WORDS = {"quick": "quick", "asserts": "every_build|needs_server",
          "pg18": "every_build|needs_server", "newest": r"mark\.newest",
          "long-newest": r"mark\.newest", "long-oldest": r"mark\.newest", "mutants": "mutants"}
 
 
+def first_in_gate(values: Iterable[Any]) -> list[Any]:
+    """The values, or tuples of them, as a test's parameters. All but the first are long."""
+    return [pytest.param(*(one if type(one) is tuple else [one]),
+                         marks=pytest.mark.long if number else ())
+            for number, one in enumerate(values)]
+
+
 def is_in(item: pytest.Item, patterns: tuple[str, ...]) -> bool:
-    return any(fnmatch(item.nodeid.partition("::")[0], pattern) for pattern in patterns)
+    return any(fnmatch(item.nodeid, f"{pattern}*") for pattern in patterns)
 
 
 def builds_of(item: pytest.Item) -> tuple[set[str], set[str]]:
@@ -43,15 +53,18 @@ def builds_of(item: pytest.Item) -> tuple[set[str], set[str]]:
         return set(server.args), set()
     if is_in(item, ("support/test_tidy.py",)):
         return {"tidy"}, set()
-    if is_in(item, SANITIZED) and not mark("plain_build"):
-        return {"asan"}, set() if mark("gtest") else {"main"}
-    is_sql = mark("sql_edition") or is_in(item, ("portable/*",))
-    servers = {"pg18"} if is_sql else {"pg18", "asserts"}
+    if mark("gtest") and not mark("plain_build"):
+        return {"asan"}, set()
+    if is_in(item, COMMAND_TESTS) and not mark("plain_build"):
+        return {"main"}, {"asan"}
+    without_asserts = mark("sql_edition") or mark("plain_build") or is_in(item, ("portable/",))
+    servers = {"pg18"} if without_asserts else {"pg18", "asserts"}
     is_repeated = is_in(item, SERVER_SUITES) and not is_in(item, ONLY_DEBIANS_SERVER)
     repeats = servers if is_repeated else set()
     if newest := mark("newest"):
         # The other servers run with Debian's libraries.
-        older = {None: set(), "debian": {"main", *repeats}, "oldest": {"oldest"}}
+        older: dict[Optional[str], set[str]] = {
+            None: set(), "debian": {"main", *repeats}, "oldest": {"oldest"}}
         return {"newest"}, older[newest.kwargs.get("also")]
     return ({"main", *servers}, set()) if mark("every_build") else ({"main"}, repeats)
 
@@ -61,7 +74,7 @@ def parts_of(item: pytest.Item) -> set[str]:
     long = list(item.iter_markers("long"))
     if named := {part for mark in long for part in mark.args}:
         return named
-    if long and is_in(item, ("client/scenes/*",)):
+    if long and is_in(item, ("client/scenes/",)):
         return {"long-scenes"}
     builds, repeats = builds_of(item)
     if long:

@@ -3,6 +3,7 @@ import functools
 import itertools
 
 import pytest
+import release
 import readme_leader
 import sources
 import transcript
@@ -83,7 +84,8 @@ def test_no_claim_after_a_release_in_a_transaction(run_tests):
 
 @pytest.mark.parametrize("engine", ["postgresql", "sql"])
 @pytest.mark.parametrize("installed, folder", [
-    *(pytest.param(version, "api", id=version) for version in ("0.3.0", "0.4.0", "0.5.0", "0.6.0")),
+    *(pytest.param(*one.values, "api", id=one.values[0], marks=one.marks)
+      for one in release.marked(release.VERSIONS[2:])),
     ("0.6.0", "native")])
 def test_a_program_for_a_release_on_its_server(run_tests, installed, folder):
     program = newest_program(folder, "test", "-c", "-vet=off")

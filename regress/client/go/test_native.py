@@ -86,6 +86,7 @@ def test_pgx_4_on_go_1_19(address, database):
     assert one(database, "SELECT count(*) FROM work") == 3
 
 
+@pytest.mark.long
 @ON_POSTGRESQL
 def test_the_guide_on_pgx_and_gorm_whose_logger_sees_no_writer(place, database, tmp_path):
     blocks = tuple(next(body for _, body in transcript.BLOCK.findall(GUIDE) if words in body)

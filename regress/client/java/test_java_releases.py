@@ -17,10 +17,10 @@ def passes(program, libraries, dsn):
 
 @pytest.mark.parametrize("program, libraries, engine, installed", [
     ("written_for_0_6_0.OnJdbc", "jdbc", "postgresql", None),
-    ("written_for_0_6_0.OnJdbc", "jdbc", "postgresql", "0.6.0"),
+    pytest.param("written_for_0_6_0.OnJdbc", "jdbc", "postgresql", "0.6.0", marks=pytest.mark.long),
     ("written_for_0_6_0.OnJdbc", "jdbc", "sql", "0.6.0"),
     ("written_for_0_6_0.OnSpring", "boot3", "postgresql", None),
-    ("written_for_0_6_0.OnSpring", "boot4", "sql", "0.6.0")])
+    pytest.param("written_for_0_6_0.OnSpring", "boot4", "sql", "0.6.0", marks=pytest.mark.long)])
 def test_a_program_for_a_release_runs_unchanged(program, libraries, place):
     passes(program, libraries, place[1])
 

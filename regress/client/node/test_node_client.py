@@ -5,6 +5,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+import release
 import sources
 import variant
 from client.scenes.scene_stage import stage_of_release
@@ -29,7 +30,7 @@ def passes(database, variables, names=()):
     database.rows("""SELECT fence_protect('note', 'app', '["key"]')""")
     shared = "both", "sessions", "jobs", "outages", "options", "values", "stalls"
     own = ["sqlite"] if "SQLITE_FILE" in variables else ["postgresql", "pools"]
-    frozen = [f"written_for_{release}" for release in ("0_2_0", "0_3_0", "0_4_0", "0_5_0", "0_6_0")]
+    frozen = [f"written_for_{version.replace('.', '_')}" for version in release.VERSIONS[1:]]
     for name in names or [*frozen, *shared, *own]:
         status, output = node("--expose-gc", "--test-reporter=tap", HERE / f"{name}.js",
                               **variables)
@@ -51,6 +52,7 @@ def test_on_postgresql(place, database, server):
                           "POOLER": str(pooler.folder), "OLD_DATABASE": "fence"})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("engine", ["sql"])
 @pytest.mark.expects_in_log(f"fence terminated process|{NESTED}")
 def test_on_the_sql_edition(place, database, sql_server):
@@ -81,9 +83,9 @@ def test_trouble_after_a_good_start(place, database, name):
 
 
 @pytest.mark.parametrize("engine, installed", [
-    ("postgresql", "0.2.0"), ("postgresql", "0.3.0"), ("sql", "0.3.0"),
-    ("postgresql", "0.4.0"), ("sql", "0.4.0"), ("postgresql", "0.5.0"), ("sql", "0.5.0"),
-    ("postgresql", "0.6.0"), ("sql", "0.6.0")])
+    pytest.param(engine, *one.values, marks=one.marks)
+    for engine, first in (("postgresql", 1), ("sql", 2))
+    for one in release.marked(release.VERSIONS[first:])])
 def test_a_program_for_a_release_on_its_server(place, database, installed):
     address = conninfo_to_dict(place[1])
     passes(database, {**place.server.variables(), "PGUSER": address["user"],

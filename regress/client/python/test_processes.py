@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 from client.python.either import PACKAGE, leases, stored
 from program import LONGEST, wait_until
+from release import VERSIONS, marked
 
 
 def test_a_child_leaves_the_key_and_the_transaction_to_its_parent(run, database):
@@ -151,10 +152,8 @@ for nanoseconds in range(1, 5000):
 @pytest.mark.parametrize("release, engine, installed", [
     *((release, engine, None) for release in ("0_2_0", "0_3_0", "0_4_0", "0_5_0", "0_6_0")
       for engine in ("sqlite", "postgresql")),
-    ("0_2_0", "postgresql", "0.2.0"), ("0_3_0", "postgresql", "0.3.0"), ("0_3_0", "sql", "0.3.0"),
-    ("0_4_0", "postgresql", "0.4.0"), ("0_4_0", "sql", "0.4.0"),
-    ("0_5_0", "postgresql", "0.5.0"), ("0_5_0", "sql", "0.5.0"),
-    ("0_6_0", "postgresql", "0.6.0"), ("0_6_0", "sql", "0.6.0")])
+    *(pytest.param(one.values[0].replace(".", "_"), engine, *one.values, marks=one.marks)
+      for engine, first in (("postgresql", 1), ("sql", 2)) for one in marked(VERSIONS[first:]))])
 def test_a_program_for_a_release_runs_unchanged(release, place, bank, start):
     if release == "0_3_0":
         pytest.importorskip("psycopg_pool")

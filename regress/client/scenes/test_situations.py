@@ -107,6 +107,7 @@ def test_a_tick_is_done_if_and_only_if_its_work_has_committed(stage):
     play(stage)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("version", ["0.2.0", "0.3.0"])
 @plays("postgresql", "sql")
 def test_on_a_server_that_was_not_upgraded(client, place_server, start, version):
@@ -114,6 +115,7 @@ def test_on_a_server_that_was_not_upgraded(client, place_server, start, version)
         play(stage, NEED_STEPS)
 
 
+@pytest.mark.long
 @pytest.mark.expects_in_log("there is no transaction in progress")  # pgpool-II has rolled back
 @pytest.mark.parametrize("version", [None, "0.3.0"])
 @plays("postgresql", "sql")

@@ -81,7 +81,8 @@ def gains(found, direct):
 @pytest.mark.parametrize("version, guard_ddl, first", [
     pytest.param(None, True, "", id="new"),
     # That leaves no deferred trigger for the server to refuse.
-    pytest.param("0.4.0", False, "SET CONSTRAINTS ALL IMMEDIATE; ", id="upgraded")])
+    pytest.param("0.4.0", False, "SET CONSTRAINTS ALL IMMEDIATE; ", id="upgraded",
+                 marks=pytest.mark.long)])
 def test_maintenance_lends_no_privilege(fence, version, guard_ddl, first):
     attempts = Attempts(fence, version)
     if version:

@@ -18,6 +18,8 @@ import pytest
 from pgserver import Server
 from scene import owner
 
+pytestmark = pytest.mark.plain_build
+
 W, V = "11111111-1111-4111-8111-111111111111", "22222222-2222-4222-8222-222222222222"
 NAME = "ä" * 127
 

@@ -1,6 +1,6 @@
 // A million entries in a hundred thousand keys: a call reads the pages of what it names and no
 // more. Pages are counted, not milliseconds.
-// marks: plain_build
+// marks: long plain_build
 #include "regress/sqlite/key_calls.h"
 
 namespace fence::test {

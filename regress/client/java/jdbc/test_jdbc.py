@@ -21,11 +21,13 @@ MODES = ["prepareThreshold=1&reWriteBatchedInserts=true", "prepareThreshold=-1",
 
 
 def on_both(names):
-    """Both pools and both editions, in two runs. A case that waits for a lease runs once."""
+    """Both pools and both editions, in two runs, of which one is long. A case that waits for a
+    lease runs once."""
     for row, name in enumerate(names):
         runs = [(name, pool, ENGINES[(row // 2 + at) % 2]) for at, pool in enumerate(POOLS)]
-        waits = stage.waits_for_a_lease(orders.CASES.get(name, []))
-        yield from [runs[row % 2]] if waits else runs
+        yield runs[row % 2]
+        if not stage.waits_for_a_lease(orders.CASES.get(name, [])):
+            yield pytest.param(*runs[1 - row % 2], marks=pytest.mark.long)
 
 
 @pytest.fixture(name="players", scope="session")

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from commands import succeed
 from java_programs import CLIENT, QUICK_START, class_path, java_command, jdk_tool
+from marks import first_in_gate
 from pghost import free_port
 from pgserver import TOP, Server
 from sql_edition import INSTALLER, SqlServer
@@ -53,7 +54,8 @@ def database(edition):
                f"-Dspring.datasource.username={INSTALLER}", "-Dspring.datasource.password=secret"]
 
 
-@pytest.fixture(scope="module", params=[("boot3", "extension"), ("boot4", "sql")], ids="-".join)
+@pytest.fixture(scope="module", ids="-".join, params=[
+    pytest.param(("boot3", "extension"), marks=pytest.mark.long), ("boot4", "sql")])
 def outcomes(request, tmp_path_factory):
     """A folder with a file for each case."""
     (boot, edition), folder = request.param, tmp_path_factory.mktemp("spring")
@@ -72,7 +74,7 @@ def test_case(outcomes, case):
         pytest.fail(outcome, pytrace=False)
 
 
-@pytest.mark.parametrize("boot", ["boot3", "boot4"])
+@pytest.mark.parametrize("boot", first_in_gate(["boot3", "boot4"]))
 def test_one_annotation_is_enough_without_aspectj_jpa_or_shedlock(boot):
     with database("sql") as options:
         output = succeed(*command("shop.Bare", boot, options, BARE.match))
