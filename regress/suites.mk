@@ -95,7 +95,7 @@ suites = $(or $(FENCE_TEST_FOLDER),$(addprefix regress/,$(1)),$(EVERY_SUITE))
 GATE := quick tidy asserts asan newest pg18 main
 COMBINATIONS := long-main long-scenes long-newest long-oldest long-asserts long-pg18
 BEYOND_THE_GATE := long-tidy $(COMBINATIONS) long-asan majors mutants ha platforms threads model fuzz packages
-PARTS := $(GATE) $(BEYOND_THE_GATE) valgrind
+TEST_PARTS := $(GATE) $(BEYOND_THE_GATE) valgrind
 PART :=
 # $(call chosen,DEFAULT): the parts that PART names.
 chosen = $(patsubst combinations,$(COMBINATIONS),$(or $(PART),$(1)))
@@ -150,7 +150,7 @@ part-long-newest: all-built newest-libraries
 ifndef FENCE_TEST_FOLDER
 	@$(call pytest,others) --part=quick --part=main --part=long-main -m 'not newest' regress/client/python \
 	  $(patsubst %,regress/docs/test_%.py,readme guides tutorial sqlite_documents examples_actors examples_outside_store)
-	@$(call pytest,scenes) -n $(WAITING_WORKERS) -m 'not long' -k python regress/client/scenes
+	@$(call pytest,scenes) -n 8 --dist load -k python regress/client/scenes
 endif
 
 part-long-oldest: private PYTHON := $(BUILD)/oldest-frameworks/bin/python3
@@ -284,4 +284,4 @@ soak: all-built
 	  $(PYTHON) regress/stress/soak.py --minutes $(MINUTES) $(SEED:%=--seed %) $(ENGINES)
 
 .PHONY: threads fuzzers conformance-host $(HOSTS) built all-built node-modules node-pg newest-libraries soak \
-  check check-all $(FOLDERS:%=check-%) lint $(PARTS:%=part-%)
+  check check-all $(FOLDERS:%=check-%) lint $(TEST_PARTS:%=part-%)

@@ -2,6 +2,7 @@
 
 A part of the gate is named after the build on which it runs. What `make check-all` adds on that
 build is the part `long-BUILD`. ../suites.mk prepares each build, and selects with --part."""
+import os
 import re
 from fnmatch import fnmatch
 from pathlib import Path
@@ -25,14 +26,18 @@ COMMAND_TESTS = ("client/test_cli[._]",)
 # `make check-all` repeats these on the other servers, also without the mark every_build.
 SERVER_SUITES = ("pg/", "portable/", "conformance/differential/test_implementations.py",
                  "conformance/test_conformance.py::*partitioned-")
-# These need an extension, a data directory or a setting of Debian's PostgreSQL 15.
-ONLY_DEBIANS_SERVER = ("pg/citus/", "pg/admin/test_upgrade.py", "pg/tools/test_cron.py",
-                       "pg/tools/test_maintenance.py", "portable/neighbours/",
-                       "*/test_doctor.py::test_setting_that_takes_a_restart")
-# Collecting every file takes each worker 12 s, so these parts read only files that have the word.
-WORDS = {"quick": "quick", "asserts": "every_build|needs_server",
-         "pg18": "every_build|needs_server", "newest": r"mark\.newest",
-         "long-newest": r"mark\.newest", "long-oldest": r"mark\.newest", "mutants": "mutants"}
+# These need an extension, a setting or stored data that only Debian's PostgreSQL 15 accepts.
+ONLY_DEBIANS_SERVER = (
+    "pg/citus/", "pg/admin/test_upgrade.py", "pg/tools/test_cron.py",
+    "pg/tools/test_maintenance.py", "portable/neighbours/",
+    "portable/test_install.py::test_the_dump_of_a_release*0.2.0",
+    "*/test_doctor.py::test_setting_that_takes_a_restart")
+# These parts read only the files that name their marks. Collecting all would take each worker
+# 12 s, and the other builds lack some of what the other files import.
+WORDS = {"quick": "quick", "mutants": "mutants",
+         **dict.fromkeys(("asserts", "pg18"), "every_build|needs_server"),
+         **dict.fromkeys(("newest", "oldest"), r"mark\.newest")}
+SUITES = Path(__file__).parents[1]
 
 
 def first_in_gate(values: Iterable[Any]) -> list[Any]:
@@ -42,25 +47,28 @@ def first_in_gate(values: Iterable[Any]) -> list[Any]:
             for number, one in enumerate(values)]
 
 
-def is_in(item: pytest.Item, patterns: tuple[str, ...]) -> bool:
-    return any(fnmatch(item.nodeid, f"{pattern}*") for pattern in patterns)
+def is_in(name: str, patterns: tuple[str, ...]) -> bool:
+    return any(fnmatch(name, f"{pattern}*") for pattern in patterns)
+
+
+def is_repeated_on_other_servers(name: str) -> bool:
+    return is_in(name, SERVER_SUITES) and not is_in(name, ONLY_DEBIANS_SERVER)
 
 
 def builds_of(item: pytest.Item) -> tuple[set[str], set[str]]:
     """The builds on which the test runs, and those on which `make check-all` repeats it."""
-    mark = item.get_closest_marker
+    name, mark = item.nodeid, item.get_closest_marker
     if server := mark("needs_server"):
         return set(server.args), set()
-    if is_in(item, ("support/test_tidy.py",)):
+    if name.startswith("support/test_tidy.py"):
         return {"tidy"}, set()
     if mark("gtest") and not mark("plain_build"):
         return {"asan"}, set()
-    if is_in(item, COMMAND_TESTS) and not mark("plain_build"):
+    if is_in(name, COMMAND_TESTS) and not mark("plain_build"):
         return {"main"}, {"asan"}
-    without_asserts = mark("sql_edition") or mark("plain_build") or is_in(item, ("portable/",))
+    without_asserts = mark("sql_edition") or mark("plain_build") or name.startswith("portable/")
     servers = {"pg18"} if without_asserts else {"pg18", "asserts"}
-    is_repeated = is_in(item, SERVER_SUITES) and not is_in(item, ONLY_DEBIANS_SERVER)
-    repeats = servers if is_repeated else set()
+    repeats = servers if is_repeated_on_other_servers(name) else set()
     if newest := mark("newest"):
         # The other servers run with Debian's libraries.
         older: dict[Optional[str], set[str]] = {
@@ -74,7 +82,7 @@ def parts_of(item: pytest.Item) -> set[str]:
     long = list(item.iter_markers("long"))
     if named := {part for mark in long for part in mark.args}:
         return named
-    if long and is_in(item, ("client/scenes/",)):
+    if long and item.nodeid.startswith("client/scenes/"):
         return {"long-scenes"}
     builds, repeats = builds_of(item)
     if long:
@@ -84,7 +92,10 @@ def parts_of(item: pytest.Item) -> set[str]:
 
 
 def may_hold(path: Path, part: str) -> bool:
-    return part not in WORDS or bool(re.search(WORDS[part], path.read_text()))
+    if part in ("long-asserts", "long-pg18") and is_repeated_on_other_servers(
+            os.path.relpath(path, SUITES)):
+        return True
+    return bool(re.search(WORDS.get(part.removeprefix("long-"), ""), path.read_text()))
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

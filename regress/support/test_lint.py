@@ -77,7 +77,7 @@ def test_each_part_of_the_tests_makes_the_ordinary_build():
     exceptions = {"tidy", "long-tidy", "model", "fuzz", "platforms", "packages"}
     rules = succeed("make", "--print-data-base", "--dry-run", "help")
     building = re.findall(r"^part-([\w-]+): (?:all-)?built\b", rules, re.M)
-    assert set(make_variable("PARTS")) - set(building) == exceptions
+    assert set(make_variable("TEST_PARTS")) - set(building) == exceptions
 
 
 @pytest.mark.quick
