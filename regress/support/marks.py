@@ -63,7 +63,7 @@ def builds_of(item: pytest.Item) -> tuple[set[str], set[str]]:
     if name.startswith("support/test_tidy.py"):
         return {"tidy"}, set()
     if mark("gtest") and not mark("plain_build"):
-        return {"asan"}, set()
+        return {"asan"}, {"main"}
     if is_in(name, COMMAND_TESTS) and not mark("plain_build"):
         return {"main"}, {"asan"}
     without_asserts = mark("sql_edition") or mark("plain_build") or name.startswith("portable/")

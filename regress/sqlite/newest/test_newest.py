@@ -133,9 +133,10 @@ def test_the_cpp_tests_pass_with_the_newest_sqlite():
     home = variant.built("newest")
     prepare(home)
     long = [f"*{suite}.{case}*" for path in (TOP / "regress/sqlite").rglob("*.cc")  # they take minutes
-            for group, suite, case in MARKS.findall(path.read_text()) if "long" in group]
-    succeed(variant.built("regress/sqlite"), "--gtest_brief=1", f"--gtest_filter=-Scale.*:{':'.join(long)}",
-            env=dict(os.environ, LD_LIBRARY_PATH=str(home), FENCE_SQLITE_VERSION=version_of(home)))
+            for group, suite, case in MARKS.findall(path.read_text()) if case and "long" in group]
+    said = succeed(variant.built("regress/sqlite"), "--gtest_brief=1", f"--gtest_filter=-Scale.*:{':'.join(long)}",
+                   env=dict(os.environ, LD_LIBRARY_PATH=str(home), FENCE_SQLITE_VERSION=version_of(home)))
+    assert "[  PASSED  ] 0 tests" not in said
 
 
 def test_the_matrix_passes_with_its_assertions(tmp_path):
