@@ -100,9 +100,9 @@ PART :=
 # $(call chosen,DEFAULT): the parts that PART names.
 chosen = $(patsubst combinations,$(COMBINATIONS),$(or $(PART),$(1)))
 
-check: part-quick  ## while you work: the tests marked quick; 5 min
+check: part-quick  ## the tests marked quick; 5 min. make lint runs the linters
 
-## .ci/run: the gate: every test that is not marked long; 50 min
+## .ci/run: the gate: every test that is not marked long; up to 60 min
 
 check-all:  ## for a release: all tests, or those of PART=...; hours
 	@.ci/run $(call chosen,$(GATE) $(BEYOND_THE_GATE))
@@ -118,7 +118,7 @@ $(FOLDERS:%=check-%): check-%: all-built
 	  { echo 'regress/$* has no test in $(or $(PART),the gate); set PART to one of:' $$found >&2; exit 1; }; \
 	FENCE_TEST_FOLDER=regress/$* regress/support/run-checks $$parts
 
-lint: all-built  ## run the linters and type checkers
+lint: all-built
 	@$(call pytest,lint) --dist load -m 'lint and not long' regress/support regress/client
 
 # ---- the parts -------------------------------------------------------------
