@@ -41,9 +41,8 @@ SUITES = Path(__file__).parents[1]
 
 
 def first_in_gate(values: Iterable[Any]) -> list[Any]:
-    """The values, or tuples of them, as a test's parameters. All but the first are long."""
-    return [pytest.param(*(one if type(one) is tuple else [one]),
-                         marks=pytest.mark.long if number else ())
+    """The values as a test's parameters. All but the first are long."""
+    return [pytest.param(one, marks=pytest.mark.long if number else ())
             for number, one in enumerate(values)]
 
 

@@ -97,4 +97,5 @@ def test_missing_layer_is_noticed(engine, layer, tmp_path):
     status, output = run_without(engine, layer, [WITNESSES[engine, layer]], tmp_path)
     # Not an error in a fixture: a server that does not start would notice every mutant.
     assert status == 1 and "\nFAILED " in output, output
-    assert "in new_database" not in output, output  # nor a failure to copy the template
+    # Nor may it be a failure to copy a template or a cluster.
+    assert not re.search(r"in (new_database|renew_database|enter_with_fence)\b", output), output
