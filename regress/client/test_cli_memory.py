@@ -28,6 +28,7 @@ def output_and_peak(url: str, words: str, size: int) -> tuple[bytes, int]:
     return output, int(re.findall(r"VmHWM:\s*(\d+)", status)[0]) // 1024
 
 
+@pytest.mark.long(but="sqlite")
 @pytest.mark.parametrize("engine, schema", [("sqlite", None), ("postgresql", None),
                                             ("postgresql", "0.1.0")])
 def test_tail_of_tiny_and_huge_entries(database: Any, url: str, schema: str | None) -> None:
@@ -46,6 +47,7 @@ def test_tail_of_tiny_and_huge_entries(database: Any, url: str, schema: str | No
         assert (output == wanted, peak < 50) == (True, True), peak
 
 
+@pytest.mark.long(but="postgresql")
 def test_status_of_many_keys(database: Any, url: str, monkeypatch: pytest.MonkeyPatch) -> None:
     keys = [f"{number:05}".ljust(1000, "k") for number in range(20_000)]
     for first in range(0, len(keys), 1000):

@@ -79,6 +79,7 @@ def test_an_owner_needs_no_upgrade_of_a_file_of_0_2_0(tmp_path):
         assert db.execute("SELECT format FROM fence_control_v1").fetchall() == [(5,)]
 
 
+@pytest.mark.long
 def test_behind_a_pooler():  # pains 50, 51
     tests = ["Logs.*", "RecordLocks.Holders*", "RecordLocks.Recalled*", "Executors.Revoked*"]
     with Server(conf={"shared_preload_libraries": "pg_stat_statements"}) as server, Pooler(server, 4) as pooler:

@@ -100,6 +100,7 @@ def stage_with_route(servers, engine, route, start):
         yield stage
 
 
+@pytest.mark.long(but="postgresql")
 @ROUTES
 @NOT_ON_SQLITE
 def test_node_takes_no_failure_for_a_success(stage, route):

@@ -60,6 +60,7 @@ def test_the_results_are_those_shown(page, engine, request, tmp_path):
                     assert len(cells) == len(row) and all(map(cell_matches, cells, row)), said
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("page", [
     pytest.param(page, id=page.name) for page in transcript.PAGES
     if page.parent.name == "guide" and statements(page, "PostgreSQL")])

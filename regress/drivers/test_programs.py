@@ -117,6 +117,7 @@ def migration(driver):
     return [*python(*modules, program="edition/migrate.py"), modules[0]]
 
 
+@pytest.mark.long(but="psycopg3")
 @each(POSTGRESQL)
 def test_sql_edition(managed_server, driver, start):
     """A program in edition/ installs it in a transaction that it rolls back, and in one that it

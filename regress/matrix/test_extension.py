@@ -79,6 +79,7 @@ def test_every_call_in_a_new_session(failures, name):
         pytest.fail(failed, pytrace=False)
 
 
+@pytest.mark.long
 @WITH_ASSERTIONS
 @LOGICAL
 def test_the_doctor_in_each_repetition(failures):

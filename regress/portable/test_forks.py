@@ -40,6 +40,7 @@ def prepare(database):
     database.execute(APP, f"{claim(1, 1, A)}; {claim(2, 9, A)}")
 
 
+@pytest.mark.long(but="0.5.0")
 @pytest.mark.parametrize("version", ["0.4.0", "0.5.0"])
 @pytest.mark.parametrize("idx, epochs", [(1, [1, 2]), (2, [1])], ids=["same idx", "unseen entry"])
 def test_the_query_finds_a_fork_before_and_after_the_upgrade(sql_server, version, idx, epochs):

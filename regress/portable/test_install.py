@@ -56,6 +56,7 @@ def test_a_second_run_changes_nothing(empty):
         assert_unchanged(empty, [words, version])
 
 
+@pytest.mark.long(but="upgraded")
 @each_release
 @pytest.mark.parametrize("upgraded", [False, True], ids=["as_released", "upgraded"])
 def test_the_dump_of_a_release_restores_whole_and_is_fenced(empty, version, upgraded, tmp_path):

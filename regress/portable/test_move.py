@@ -69,6 +69,7 @@ def assert_refused(database, words, **how):
     return printed
 
 
+@pytest.mark.long(but="None")
 @each_version
 def test_everything_is_kept_and_the_owners_go_on(old):
     with old.connect(APP) as db:

@@ -65,6 +65,7 @@ def wait_for_log(database, words):
     wait_until(lambda: words in database.server.log())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("prepare", [copy_schema, migrate])
 def test_a_cutover_loses_nothing_and_ends_the_publishers_writes(pair, prepare):
     old, new = pair

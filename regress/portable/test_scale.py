@@ -96,6 +96,7 @@ def measure(session, numbers, warm_up=WARM_UP):
     return found
 
 
+@pytest.mark.long(but="never vacuumed")
 @pytest.mark.parametrize("when_empty, with_one_key", [("", ""), ("VACUUM", ""), ("", "ANALYZE")],
                          ids=["never vacuumed", "vacuumed when empty", "analyzed with one key"])
 @pytest.mark.expects_in_log("only superuser", "permission denied to (vacuum|analyze)")

@@ -123,6 +123,7 @@ class Contest(Crew):
         wait_until(lambda: own("lingered") or own("failed"))
 
 
+@pytest.mark.long(but="postgresql")
 def test_eight_contenders_take_turns(place, tmp_path):
     with Contest(place, tmp_path, LONG_LEASE_MS) as contest:
         assert contest.is_shared_fairly()
@@ -130,6 +131,7 @@ def test_eight_contenders_take_turns(place, tmp_path):
         contest.check()
 
 
+@pytest.mark.long(but="Mixer")
 @pytest.mark.parametrize("engine, wal_level, role", [
     ("sqlite", None, Mixer), ("postgresql", "replica", Mixer), ("postgresql", "logical", Acquirer),
     pytest.param("postgresql", "logical", Mixer, marks=pytest.mark.long),

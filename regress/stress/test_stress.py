@@ -138,12 +138,14 @@ def test_appends_on_sqlite(stress):
     assert_appends_are_sound(stress(APPENDS), claims=2 * SECONDS)
 
 
+@pytest.mark.long(but="read committed")
 @ON_POSTGRESQL
 @pytest.mark.parametrize("level", LEVELS)
 def test_appends(stress, level):
     assert_appends_are_sound(stress(APPENDS, conf=at(level)))
 
 
+@pytest.mark.long(but="repeatable read")
 @pytest.mark.parametrize("engine, level", [
     *(("postgresql", level) for level in LEVELS[:2]),
     *(pytest.param("sql", level, marks=[pytest.mark.long, evicts]) for level in LEVELS)])
@@ -163,6 +165,7 @@ def test_appends_on_partitions_while_the_ownership_records_move(stress):
                              seconds=SECONDS / 2, claims=2.5 * SECONDS, rewrite=SECONDS / 2)
 
 
+@pytest.mark.long(but="read committed")
 @ON_POSTGRESQL
 @pytest.mark.parametrize("level", LEVELS[:2])
 def test_trims_values_and_deletes(stress, level):

@@ -12,7 +12,7 @@ import pytest
 
 MARKS = (
     "quick: the first test of a feature, which `make check` runs",
-    "long(part=None): only `make check-all` runs it",
+    "long(part=None, but=None): only `make check-all` runs it",
     "every_build: also with assertions, and on PostgreSQL 18",
     "newest(also=None): on the newest libraries; check-all repeats it on 'debian' or 'oldest'",
     # The other marks describe a test.
@@ -22,9 +22,13 @@ MARKS = (
     "plain_build: it cannot run under a sanitizer or valgrind",
     "sql_edition: it uses the SQL edition, which the server with assertions does not run")
 # Each of these patterns is the beginning of a test's ID.
-COMMAND_TESTS = ("client/test_cli[._]",)
+# These repeat the same code for many inputs, so only `make check-all` runs them under ASan.
+SLOW_UNDER_ASAN = ("client/test_cli[._]", *(f"sqlite/*/{name}_test.cc" for name in (
+    "assert_argument", "connection_switch", "direct_write", "doctor", "durability", "growth",
+    "number", "protected_write", "upgrade_tampered", "verify_healthy", "verify_reading")))
 # `make check-all` repeats these on the other servers, also without the mark every_build.
 SERVER_SUITES = ("pg/", "portable/", "conformance/differential/test_implementations.py",
+                 "conformance/lease/test_once.py", "conformance/shard/test_fence_shard.py",
                  "conformance/test_conformance.py::*partitioned-")
 # These need an extension, a setting or stored data that only Debian's PostgreSQL 15 accepts.
 ONLY_DEBIANS_SERVER = (
@@ -61,10 +65,10 @@ def builds_of(item: pytest.Item) -> tuple[set[str], set[str]]:
         return set(server.args), set()
     if name.startswith("support/test_tidy.py"):
         return {"tidy"}, set()
+    if is_in(name, SLOW_UNDER_ASAN) and not mark("plain_build"):
+        return {"main"}, {"asan"}
     if mark("gtest") and not mark("plain_build"):
         return {"asan"}, {"main"}
-    if is_in(name, COMMAND_TESTS) and not mark("plain_build"):
-        return {"main"}, {"asan"}
     without_asserts = mark("sql_edition") or mark("plain_build") or name.startswith("portable/")
     servers = {"pg18"} if without_asserts else {"pg18", "asserts"}
     repeats = servers if is_repeated_on_other_servers(name) else set()
@@ -78,7 +82,9 @@ def builds_of(item: pytest.Item) -> tuple[set[str], set[str]]:
 
 def parts_of(item: pytest.Item) -> set[str]:
     """The mark long wins over quick, wherever each stands."""
-    long = list(item.iter_markers("long"))
+    parameters = item.name.partition("[")[2].removesuffix("]")
+    long = [mark for mark in item.iter_markers("long")
+            if "but" not in mark.kwargs or f"-{mark.kwargs['but']}-" not in f"-{parameters}-"]
     if named := {part for mark in long for part in mark.args}:
         return named
     if long and item.nodeid.startswith("client/scenes/"):

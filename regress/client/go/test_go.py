@@ -58,6 +58,7 @@ def run_go_tests(place, database, request):
     return run
 
 
+@pytest.mark.long(but="newest")
 @WARNS
 @pytest.mark.parametrize("libraries, engine, driver", [
     ("newest", "sqlite", "sqlite"), ("newest", "postgresql", "pgx"),
@@ -152,6 +153,7 @@ def build_outside(tmp_path_factory):
     return build
 
 
+@pytest.mark.long(but="sql")
 @AND_SQL_EDITION
 def test_the_leader_of_the_guide(build_leader, engine, place, database, start, request):
     if engine != "sqlite":

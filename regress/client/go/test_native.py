@@ -66,6 +66,7 @@ def run_tests(address, *flags):
                    "-test.parallel=6", *flags).count("--- PASS")
 
 
+@pytest.mark.long(but="sql")
 @NOT_ON_SQLITE
 @pytest.mark.expects_in_log("there is no transaction in progress|fence terminated process")
 def test_pgx_5(address, engine):

@@ -160,7 +160,6 @@ def test_an_owner_of_another_database_is_an_error_of_setup(make_place, pool):
         assert owner.loss is None
 
 
-@pytest.mark.quick
 @everywhere
 @in_loop
 async def test_owning_holds_the_key_of_each_call(open_session, awaits):

@@ -61,6 +61,7 @@ def deadlines_since(began):
     return (time.monotonic() - began) // SECONDS["release_deadline"]
 
 
+@pytest.mark.long(but="python")
 @WITH_A_LIMIT_ON_WAITS
 def test_a_wait_ends_although_its_poll_hangs(stage, behind_proxy):
     a, proxy = behind_proxy()

@@ -58,6 +58,7 @@ def outlasts(program, has_ended, case, repair):
     return waits
 
 
+@pytest.mark.long(but="python")
 @ON_THE_EDITION
 @minimal
 def test_failed_connections(client, own, start):

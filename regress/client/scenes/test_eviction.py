@@ -90,6 +90,7 @@ def frozen_member_stops_no_job(stage, client):
     assert [order.go() for order in hanging] == ["refused"] * 2
 
 
+@pytest.mark.long(but="go")
 @plays("sql", without={"cpp"})
 def test_all_jobs_are_done_while_a_member_stays_frozen(stage):
     frozen_member_stops_no_job(stage, stage.client)
@@ -100,6 +101,7 @@ def test_so_they_are_with_the_clients_of_0_4_0(stage):
     frozen_member_stops_no_job(stage, f"{stage.client}@0.4.0")
 
 
+@pytest.mark.long(but="node")
 @WARNS
 @plays("sql")
 @minimal
@@ -126,6 +128,7 @@ def test_a_successor_names_the_session_of_another_role_once_for_each_key(stage, 
     assert warnings_in(b.said()) == expected
 
 
+@pytest.mark.long(but="go_pool")
 @WARNS
 @EVICTS
 @pytest.mark.parametrize("client, engine, installed", [

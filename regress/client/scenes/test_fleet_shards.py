@@ -3,6 +3,7 @@ import itertools
 import re
 import time
 
+import pytest
 from client.scenes import cast
 from client.scenes.fleet_stage import (EVERYWHERE, NEVER, ON_POSTGRESQL, Fleet, held_by, printed,
                                        wait_for_signal)
@@ -10,6 +11,7 @@ from client.scenes.scene_stage import STEADY, holds_for, plays
 from program import wait_until
 
 
+@pytest.mark.long(but="node")
 @EVERYWHERE
 def test_a_drain_waits_for_work_and_admissions_but_only_of_its_own_shard(stage):
     fleet = Fleet(stage, 3, STEADY)
@@ -159,6 +161,7 @@ def test_a_member_that_froze_inside_an_open_does_not_keep_the_key(stage):
     assert b.ask("open 0 k").isdigit() and b.ask("append k x") == "1"
 
 
+@pytest.mark.long(but="python")
 @plays("postgresql", without={"cpp", *cast.GO})  # Go has its pool's limit
 def test_hundreds_of_writing_shards_share_four_connections(stage):
     a, most = Fleet(stage, 256).join("a", "write", lease=NEVER), 0

@@ -197,6 +197,7 @@ def test_a_lost_reply_or_connection_ends_no_fleet_and_strands_no_shard(stage):
     wait_until(lambda: stage.leases() == 0)
 
 
+@pytest.mark.long
 @ON_POSTGRESQL
 def test_a_server_of_0_3_0_is_enough_and_an_older_one_is_named(client, place_server, start):
     with stage_of_release("0.3.0", place_server, client, start) as stage:

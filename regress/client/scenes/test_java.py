@@ -28,6 +28,7 @@ def test_it_shares_jobs_and_a_leaders_key(stage, clients):
                                " ORDER BY epoch") == [(1, "a"), (2, "b")]
 
 
+@pytest.mark.long
 @IN_JAVA
 def test_leaders_outlast_a_restart_and_a_promotion_also_through_pgbouncer(stage_with_standby):
     def both_write(least_epoch):

@@ -142,6 +142,7 @@ def test_an_acquire_that_is_cancelled_as_it_wins_leaves_no_lease(stage):
     wait_until(lambda: stage.line("won-too-late") == [], 15)
 
 
+@pytest.mark.long(but="go")
 @ON_POSTGRESQL
 @minimal
 def test_twenty_waiters_on_a_pool_of_one_do_not_depose_the_leader(stage, place_server):

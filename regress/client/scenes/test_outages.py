@@ -4,6 +4,7 @@ import re
 import subprocess
 import uuid
 
+import pytest
 from client.scenes.error_cases import over_tls, server_with_tls
 from client.scenes.fleet_stage import NEVER, Fleet, held_by
 from client.scenes.scene_stage import (EVERYWHERE, ON_POSTGRESQL, SHORT, STEADY, holds_for, minimal,
@@ -38,6 +39,7 @@ def both_lead_again(stage, actors):
     wait_until(lambda: next_writer() != first)
 
 
+@pytest.mark.long(but="go")
 @plays("postgresql", "sql", also={"go_pool"})
 @minimal
 def test_leaders_come_through_a_second_on_a_standby(client, own, start):
@@ -59,6 +61,7 @@ def test_leaders_come_through_a_second_on_a_standby(client, own, start):
         both_lead_again(stage, actors)
 
 
+@pytest.mark.long(but="python")
 @ON_POSTGRESQL
 @minimal
 def test_a_wait_covers_a_database_that_starts_late(client, own, start):
@@ -77,6 +80,7 @@ def test_a_wait_covers_a_database_that_starts_late(client, own, start):
         both_lead_again(stage, actors)
 
 
+@pytest.mark.long(but="node")
 @plays("sql")
 @minimal
 def test_a_full_server_passes_and_a_wrong_login_is_final(client, own, start):
@@ -99,6 +103,7 @@ def test_a_full_server_passes_and_a_wrong_login_is_final(client, own, start):
         assert order.answer() == "ran"
 
 
+@pytest.mark.long(but="go")
 @plays("sql", without={"cpp"})
 def test_leaders_and_members_outlast_a_stopped_a_full_and_a_read_only_server(client, own, start):
     def allow(connections):
@@ -138,6 +143,7 @@ def test_leaders_and_members_outlast_a_stopped_a_full_and_a_read_only_server(cli
         assert not any(order.reply() for order in orders)
 
 
+@pytest.mark.long(but="go")
 @plays("postgresql", "sql", without={"cpp"})
 def test_a_member_that_joins_in_an_outage(stage):
     fleet = Fleet(stage, 2, STEADY)
@@ -161,6 +167,7 @@ def test_a_member_that_joins_in_an_outage(stage):
                      " WHERE label = 'b'", began), "the warmup starts at the first answer"
 
 
+@pytest.mark.long(but="node")
 @plays("sql")
 @minimal
 def test_a_wrong_password_certificate_or_setting_ends_leaders_and_members(client, engine, start):
@@ -178,6 +185,7 @@ def test_a_wrong_password_certificate_or_setting_ends_leaders_and_members(client
                 assert reply.startswith("error") and complaint in reply
 
 
+@pytest.mark.long(but="python")
 @ON_POSTGRESQL
 @minimal
 def test_leaders_come_through_a_paused_pooler_on_few_connections(stage, place_server):

@@ -72,6 +72,7 @@ def test_a_transaction_that_the_application_has_replaced_is_no_success(stage):
     assert stage.notes() == ["kept"]
 
 
+@pytest.mark.long(but="node")
 @EVERYWHERE
 @minimal
 def test_a_killed_owner_and_a_killed_waiter_are_passed(stage):

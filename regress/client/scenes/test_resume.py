@@ -48,6 +48,7 @@ def waits(stage, actor):
     return actor.terms() == [1]
 
 
+@pytest.mark.long(but="go")
 @ON_POSTGRESQL
 def test_leaders_and_fleets_resume_after_two_promotions(stage_with_standby):
     stage, fleet = stage_with_standby, Fleet(stage_with_standby, 2)
@@ -123,6 +124,7 @@ def test_they_resume_if_the_old_connections_fall_silent(stage_with_standby):
     assert failover_wait_runs(stage)
 
 
+@pytest.mark.long(but="go")
 @ON_POSTGRESQL
 @minimal
 def test_after_an_outage_that_outlasts_trust_the_key_waits_for_failover_wait(stage_with_standby):
@@ -151,6 +153,7 @@ def test_with_a_failover_wait_of_0_they_resume_after_any_outage(stage_with_stand
     write_again(stage, dict.fromkeys("k01", 10**15))
 
 
+@pytest.mark.long(but="python")
 @plays("postgresql", without={"cpp"})
 def test_under_quorum_they_outlast_a_primary_without_a_named_standby(stage_with_standby):
     stage = stage_with_standby
@@ -315,6 +318,7 @@ def test_no_claim_for_other_keys(stage):
     assert failover_wait_runs(stage, "k") and failover_wait_runs(stage, "j")
 
 
+@pytest.mark.long(but="cpp")
 @plays("postgresql", "sql")
 @minimal
 def test_free_and_new_keys_wait_and_so_does_one_that_plain_sql_releases(stage):

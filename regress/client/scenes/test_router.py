@@ -31,6 +31,7 @@ def stage_behind_router(router, client, start, version):
         yield stage
 
 
+@pytest.mark.long(but="python")
 @RELEASES
 @ON_POSTGRESQL
 def test_two_owners_that_count_through_a_log_lose_no_increment(stage):

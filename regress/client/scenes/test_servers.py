@@ -2,6 +2,7 @@
 import contextlib
 import shutil
 
+import pytest
 import variant
 from client.scenes.scene_stage import (ON_POSTGRESQL, STEADY, Stage, holds_for, minimal, plays,
                                        stage_of_release, stage_on)
@@ -68,6 +69,7 @@ def test_a_file_of_0_2_0_is_enough(client, engine, start, tmp_path):
         assert answer(database, "SELECT fence_capabilities()")["format"] == "5"
 
 
+@pytest.mark.long
 @ON_POSTGRESQL
 def test_a_server_of_0_2_0_is_enough(client, place_server, start):
     with stage_of_release("0.2.0", place_server, client, start) as stage:

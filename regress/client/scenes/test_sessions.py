@@ -1,6 +1,7 @@
 """Many keys in one process."""
 import time
 
+import pytest
 from client.scenes.scene_stage import (ENGINES, EVERYWHERE, ON_POSTGRESQL, STEADY, holds_for,
                                        minimal, plays, stage_on)
 from program import wait_until
@@ -31,6 +32,7 @@ def test_a_deposed_key_is_reported_and_the_others_stay(stage):
     assert stage.leases() == 0
 
 
+@pytest.mark.long(but="go")
 @plays("postgresql")
 @minimal
 def test_more_keys_than_a_batch_are_renewed_in_several(client, own, start):

@@ -202,6 +202,7 @@ def test_on_sqlite_work_that_hangs_with_the_write_lock_ends_lead(stage):
     assert "hung" not in stage.notes()
 
 
+@pytest.mark.long(but="node")
 @plays("postgresql", "sql", without={"cpp", "go_pq"})  # lib/pq stays blocked, so its lead ends
 @minimal
 def test_work_restarts_after_a_long_statement_and_after_a_silent_connection(stage):

@@ -50,6 +50,7 @@ def roles(stage):
     return ["waiter", *["standby"] * (stage.client != "cpp"), *["member"] * stage.has("fleets")]
 
 
+@pytest.mark.long(but="python")
 @pytest.mark.expects_in_log("trouble|at RAISE")  # XX000 is among them
 @pytest.mark.parametrize("third", first_in_gate(range(3)))
 @plays("sql")
@@ -171,6 +172,7 @@ def test_each_kind_of_trouble_is_outlasted_and_logged(client, engine, own, start
         stage.database.close()
 
 
+@pytest.mark.long(but="go")
 @ON_POSTGRESQL
 @minimal
 def test_logins_that_are_refused_for_ten_leases_end_the_calls(stage):
@@ -208,6 +210,7 @@ def test_a_wait_ends_at_its_limit_with_the_last_error_and_bad_input_at_once(stag
     assert proxy("barred") > 1
 
 
+@pytest.mark.long(but="retry")
 @pytest.mark.parametrize("option, error", [("retry", "23505 duplicate"), ("", FULL_DISK)])
 @plays("postgresql", "sql", without={"cpp"})
 @minimal

@@ -154,7 +154,7 @@ def test_the_sql_edition_answers_what_the_scenario_says(case, sql_server, monkey
 
 
 @pytest.mark.parametrize("patch, steps", [
-    pytest.param("", STEPS // 5, id="short paths"),
+    pytest.param("", STEPS // 10, id="short paths"),
     pytest.param("", STEPS, id="short paths, long", marks=pytest.mark.long),
     pytest.param(WITHOUT_SHORT_PATHS, STEPS // 20, id="general paths"),
     pytest.param(WITHOUT_SHORT_PATHS, STEPS, id="general paths, long", marks=pytest.mark.long)])

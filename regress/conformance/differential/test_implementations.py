@@ -91,6 +91,7 @@ def test_they_agree_without_the_short_paths_of_the_sql_edition(sides, seeds):
     overlaps(sides, seeds)
 
 
+@pytest.mark.long(but="sql")
 @pytest.mark.parametrize("engine", ["sqlite", "postgresql", "sql"], indirect=True)
 @rounds(short=8, long=60)
 def test_no_migration_opens_or_closes_a_column(engine, place, database, seeds):

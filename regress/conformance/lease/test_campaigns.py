@@ -89,6 +89,7 @@ def take_turns(connect, contenders, turns):
     return [winners[epoch] for epoch in range(2, turns + 2)]
 
 
+@pytest.mark.long(but="200")
 @pytest.mark.parametrize("contenders, turns, tolerance", [(8, 200, 0.1), (32, 64, 0.7)])
 def test_contenders_get_equal_turns(connect, contenders, turns, tolerance):
     counts = Counter(take_turns(connect, contenders, turns))
@@ -174,6 +175,7 @@ def test_campaigns_and_acquirers_take_turns_in_order_of_arrival(connect):
         assert waiting.result(30)["epoch"] == "3"
 
 
+@pytest.mark.long(but="postgresql")
 @pytest.mark.parametrize("count", [10_000, pytest.param(100_000, marks=pytest.mark.long)])
 def test_a_batch_is_not_limited_by_the_lock_table(connect, count):
     client, writer, namespace = connect(), new_writer(), "batch"

@@ -12,8 +12,6 @@ from log_file import new_writer
 from places import AND_SQL_EDITION, NOT_ON_SQLITE
 from program import wait_until
 
-pytestmark = pytest.mark.every_build
-
 HOUR = 3_600_000
 DAY = 22 * HOUR  # the interval of a daily job
 
@@ -73,7 +71,6 @@ def connector(place):
         yield connect
 
 
-@pytest.mark.quick
 @AND_SQL_EDITION
 def test_the_interval_counts_back_from_the_first_poll(connect):
     host = connect()
@@ -86,7 +83,6 @@ def test_the_interval_counts_back_from_the_first_poll(connect):
     assert (host.mark("tick"), host.once(None, 2**63 - 1, 2**63 - 1)) == (None, "done")
 
 
-@pytest.mark.quick
 @AND_SQL_EDITION
 def test_a_run_is_dated_by_the_first_attempt_of_its_period(connect):
     host = connect()
@@ -101,7 +97,6 @@ def test_a_run_is_dated_by_the_first_attempt_of_its_period(connect):
     assert (host.mark("tick"), host.hours_ago("started")) == (7, 4)
 
 
-@pytest.mark.quick
 @AND_SQL_EDITION
 def test_a_step_counts_if_and_only_if_it_commits(connect):
     host = connect()
@@ -127,7 +122,6 @@ def test_a_step_counts_if_and_only_if_it_commits(connect):
         assert (host.mark("tick") == tick) == stands, script
 
 
-@pytest.mark.quick
 @NOT_ON_SQLITE
 @pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
 def test_a_step_is_kept_while_its_transaction_is_open(connect, end):
@@ -146,7 +140,6 @@ def test_a_step_is_kept_while_its_transaction_is_open(connect, end):
     assert inner.finish(steps) == (end == "COMMIT")
 
 
-@pytest.mark.quick
 @NOT_ON_SQLITE
 def test_a_winner_reads_the_marks_again(connect, database):
     first, second = connect(), connect()
@@ -166,7 +159,6 @@ def test_a_winner_reads_the_marks_again(connect, database):
     assert first.mark("skipped") == 2, "that ownership would look like a failed attempt"
 
 
-@pytest.mark.quick
 @NOT_ON_SQLITE
 def test_a_loser_resigns_without_waiting_for_a_job_that_is_one_statement(connect):
     winner, loser = connect(), connect()
@@ -183,7 +175,6 @@ def test_a_loser_resigns_without_waiting_for_a_job_that_is_one_statement(connect
         job.result()
 
 
-@pytest.mark.quick
 @AND_SQL_EDITION
 def test_a_poll_for_a_tick_that_is_done_changes_no_row(connect, engine):
     owner, other = connect(), connect()

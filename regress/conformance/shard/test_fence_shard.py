@@ -117,8 +117,8 @@ def test_the_settings_of_the_session_do_not_matter(database):
     assert database.call("fence.fence_shard", "Zürich", 4096) == shard_of("Zürich", 4096)
 
 
+@pytest.mark.long(but="new")
 @NOT_ON_SQLITE
-@pytest.mark.every_build
 @pytest.mark.parametrize("installed", [None, "0.3.0"], ids=["new", "upgraded"])
 def test_a_producer_needs_no_privilege_on_fence(role, engine, installed, place, database):
     if installed:
@@ -155,7 +155,6 @@ def dump_and_empty_database(role, place, database):
     server.sql(f"DROP DATABASE {target} WITH (FORCE)")
 
 
-@pytest.mark.every_build
 @pytest.mark.parametrize("engine", ["sql"], indirect=True)
 @pytest.mark.parametrize("first", ["fence_internal", "public"])
 def test_the_installer_restores_the_sql_edition(role, dumped, first):
@@ -176,7 +175,6 @@ def test_the_installer_restores_the_sql_edition(role, dumped, first):
         assert_job_is_protected(installer.execute)
 
 
-@pytest.mark.every_build
 @ON_POSTGRESQL
 @pytest.mark.parametrize("first", ["fence_internal", "public"])
 def test_an_owner_restores_its_tables_beside_the_extension(role, dumped, first):

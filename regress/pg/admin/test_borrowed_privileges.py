@@ -78,6 +78,7 @@ def gains(found, direct):
                     or called(statement) in UNSTEADY)]
 
 
+@pytest.mark.long(but="extension")
 @pytest.mark.parametrize("version, guard_ddl, first", [
     pytest.param(None, True, "", id="new"),
     # That leaves no deferred trigger for the server to refuse.

@@ -85,6 +85,7 @@ def attempt(attempts, way, statements):
     return outcomes
 
 
+@pytest.mark.long(but="without_grant")
 @pytest.mark.parametrize("grant", [True, False], ids=["with_grant", "without_grant"])
 def test_no_role_terminates_another_roles_session(server, attempts, grant):
     with contextlib.ExitStack() as opened:

@@ -105,6 +105,7 @@ def assert_as_new(db):
     assert outcome(db, f"SELECT fenced_append('n', 'other', 1, '{A}', 1, 'p')") == 1
 
 
+@pytest.mark.long(but="clone")
 @pytest.mark.parametrize("copy", [clone, restored, adopted, schema_only])
 def test_a_copy_is_as_new_and_keeps_its_settings(databases, copy):
     name = copy(databases)

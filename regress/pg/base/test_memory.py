@@ -128,6 +128,7 @@ def report(tmp_path):
         yield blocks, done
 
 
+@pytest.mark.long
 def test_valgrind_reports_nothing_with_the_library_in_the_stack(report):
     blocks, done = report
     assert done.returncode == 0, done.stderr[-2000:]

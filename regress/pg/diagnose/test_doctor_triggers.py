@@ -86,7 +86,6 @@ def job(healthy):
 
 
 @BOTH
-@pytest.mark.quick
 def test_one_more_listed_column(job):
     job.replace(job.wanted(columns='["state", "note"]')[1])
     job.db.execute("SELECT fence_install()")
@@ -127,6 +126,7 @@ CHANGES = {
 }
 
 
+@pytest.mark.long(but="sql")
 @BOTH
 @pytest.mark.parametrize("change", CHANGES)
 def test_the_repair_completes_the_migration(job, change):
@@ -220,6 +220,7 @@ def test_renames_are_no_difference(job, edition):
     assert len(problems) == (2 if edition == "sql" else 4) and "disagree" not in str(problems)
 
 
+@pytest.mark.long
 @BOTH
 def test_a_copy_has_the_findings_of_its_source(healthy):
     def problems(database):

@@ -105,7 +105,6 @@ def test_a_takeover_waits_for_an_uncommitted_renewal(scene, take, leased):
     assert scene.ask("SELECT epoch FROM fence.fence_leases WHERE key = %s", scene.key) == 1
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("leased", [True, False], ids=["expired", "unleased"])
 @pytest.mark.parametrize("holder", ["acquire", "depose", "renewer"])
 def test_a_locked_key_is_reported_and_delays_no_other(scene, holder, leased):
@@ -141,7 +140,6 @@ def test_an_idle_renewer_is_evicted_by_whoever_needs_its_row(scene, needs):
     bystander.execute("COMMIT")
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("take", [*TAKE.values(), "oplog_metadata_upsert('n', {key}, 9, {writer})"],
                          ids=[*TAKE, "claim"])
 @pytest.mark.parametrize("since", ["deposed", "purged"])
@@ -169,7 +167,6 @@ def test_an_old_snapshot_does_not_take_a_key_without_a_record_for_new(scene, tak
     assert refused == hasattr(scene, "installer")  # the SQL edition takes no key at this level
 
 
-@pytest.mark.quick
 def test_a_transaction_cannot_go_on_under_the_next_epoch(scene):
     scene.claim(1)
     db = scene.connect()
@@ -180,7 +177,6 @@ def test_a_transaction_cannot_go_on_under_the_next_epoch(scene):
     assert later.get() == "ZF012"
 
 
-@pytest.mark.quick
 def test_a_batch_reports_a_namespace_without_privileges(scene):
     scene.claim(1)
     _, stranger = scene.writer_role("other")
@@ -196,7 +192,6 @@ def test_a_batch_reports_a_namespace_without_privileges(scene):
     assert (len(candidates(scene)), candidates(scene, stranger)) == (2, [])
 
 
-@pytest.mark.quick
 def test_a_depose_refuses_the_owners_open_transaction_and_is_logged(scene):
     make_table(scene.server)
     scene.claim(1)
@@ -217,7 +212,6 @@ def test_a_depose_refuses_the_owners_open_transaction_and_is_logged(scene):
     assert "\nLOG:  line" not in scene.server.log()
 
 
-@pytest.mark.quick
 @evicts
 @pytest.mark.parametrize("busy", [False, True], ids=["idle", "busy"])
 @pytest.mark.parametrize("text", [TAKE["campaign"], "fence_depose('n', {key})"],
@@ -240,7 +234,6 @@ def test_the_owner_is_evicted_for_a_successor_that_writes_its_row(scene, text, b
     assert rows(scene) == [(1, "corrected")]
 
 
-@pytest.mark.quick
 def test_a_depose_locks_a_key_without_a_record_unless_its_epoch_differs(scene):
     deposer, rival = scene.connect(), scene.connect()
     with deposer.transaction():
@@ -252,7 +245,6 @@ def test_a_depose_locks_a_key_without_a_record_unless_its_epoch_differs(scene):
         assert call(scene, rival, "fence_resign('n', {key}, {writer})") is True
 
 
-@pytest.mark.quick
 def test_a_depose_first_checks_an_earlier_assertion(scene):
     scene.claim(1)
     stale = scene.connect()
@@ -261,7 +253,6 @@ def test_a_depose_first_checks_an_earlier_assertion(scene):
     assert Background(call, scene, stale, "fence_depose('n', {key})").get() == "ZF001"
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("text", [TAKE["campaign"], "fence_depose('n', {key})"],
                          ids=["campaign", "depose"])
 def test_an_old_snapshot_cannot_take_the_key(scene, text):
@@ -271,7 +262,6 @@ def test_an_old_snapshot_cannot_take_the_key(scene, text):
     assert Background(call, scene, old, text).get() == "ZF012"
 
 
-@pytest.mark.quick
 def test_a_poll_shows_the_application_name_and_keeps_no_lock(scene):
     leader, standby = scene.connect("web:17"), scene.connect()
     assert call(scene, leader, TAKE["acquire"])["owned"]

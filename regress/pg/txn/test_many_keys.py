@@ -37,6 +37,7 @@ def update_each_row(many):
     return connection, lambda: many.ask("SELECT sum(n) FROM each")
 
 
+@pytest.mark.long(but="append_to_each")
 @pytest.mark.parametrize("work", [append_to_each, update_each_row])
 def test_a_transaction_of_100000_keys_fills_no_lock_table(many, work):  # P43
     many.claim_all(MANY)

@@ -159,6 +159,7 @@ def pages(connection, schema, sql):
     return plan["Shared Hit Blocks"] + plan["Shared Read Blocks"]
 
 
+@pytest.mark.long(but="serializable")
 @pytest.mark.parametrize("isolation", ["read committed", "serializable"])
 def test_views_return_the_rows_of_a_plain_table(tenant, isolation):
     tenant.execute(f"SET default_transaction_isolation = '{isolation}'")

@@ -69,6 +69,7 @@ def ways_past_the_protection(database: Database, *settings: str) -> set[str]:
             for write in ("UPDATE job SET v = 0", "DELETE FROM part_1", "TRUNCATE job")}
 
 
+@pytest.mark.long
 @pytest.mark.expects_in_log("not_asserted")
 @pytest.mark.parametrize("edition, sequences",
                          [("extension", False), ("sql", False), ("sql", True)])

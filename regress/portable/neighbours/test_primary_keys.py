@@ -46,6 +46,7 @@ class Installed(Database):
         return {name for name, in self.rows(SUPERUSER, KEYLESS)}
 
 
+@pytest.mark.long(but="extension")
 @pytest.mark.parametrize("edition, versions", [("extension", release.VERSIONS), ("sql", RELEASES)])
 def test_every_logged_table_has_one(server: SqlServer, edition: str, versions: list[str]) -> None:
     new = Installed(server, edition)
@@ -119,6 +120,7 @@ def test_two_unasserted_writes_in_one_microsecond_do_not_wait(server: SqlServer)
     assert database.ask(INSTALLER, "SELECT count(*) FROM fence_internal.warned") == 1
 
 
+@pytest.mark.long(but="new-extension")
 @each_edition
 @pytest.mark.parametrize("subscriber", ["0.5.0", None], ids=["upgraded", "new"])
 def test_revocations_reach_a_subscriber_that_is_a_release_ahead(

@@ -1,6 +1,5 @@
 // fence_install() upgrades a file of format 1: what it holds stays, and its schema is that
 // of a file made new.
-// marks: quick
 #include "regress/sqlite/old_file.h"
 
 namespace fence::test {

@@ -8,8 +8,6 @@ from fenced_file import EPOCH, FINGERPRINT, INSERT, OTHER, OWNER, STALE, append_
 from fenced_file import append_by_select, claim, connect, stored
 from log_file import code_of, detail_of
 
-pytestmark = pytest.mark.quick
-
 MEMBERS = """code namespace key asserted_epoch stored_epoch asserted_writer stored_writer
     already_stored deleted""".split()
 

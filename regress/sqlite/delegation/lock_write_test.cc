@@ -1,5 +1,4 @@
 // Whoever would have a record lock, or keep one, without asking.
-// marks: quick
 #include <algorithm>
 #include <filesystem>
 

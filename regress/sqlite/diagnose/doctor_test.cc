@@ -81,6 +81,7 @@ INSTANTIATE_TEST_SUITE_P(Case, Doctor, ::testing::ValuesIn(doctor_cases()),
 // Fence's authorizer refuses what some repairs do, so these switch it off and on again.
 class DoctorUnderAuthorizer : public Doctor {};
 
+// marks: long
 TEST_P(DoctorUnderAuthorizer, repairs_leave_it_on) {
   Patient patient;
   GetParam().harm(patient);

@@ -1,6 +1,5 @@
 // fence_verify and fence_doctor name what was changed of record locks, and calls refuse to work
 // with it.
-// marks: quick
 #include "regress/sqlite/doctor_case.h"
 #include "regress/sqlite/lock_calls.h"
 

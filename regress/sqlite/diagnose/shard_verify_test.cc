@@ -1,5 +1,4 @@
 // fence_verify names what was changed of shard spaces.
-// marks: quick
 #include "regress/sqlite/shard_calls.h"
 
 namespace fence::test {

@@ -1,6 +1,5 @@
 // fence_verify(namespace, key): a file that Fence alone has written gives no row of
 // severity error, and each kind of damage is named.
-// marks: quick
 #include "regress/sqlite/verified_file.h"
 
 namespace fence::test {

@@ -184,6 +184,7 @@ int cancel_once(void* steps_left) { return --*static_cast<int*>(steps_left) == 0
 
 // A progress handler that cancels one of Fence's own steps fails the claim. Should
 // the claim succeed in spite of it, it is as good as any other.
+// marks: long
 TEST_P(Durability, a_claim_that_was_disturbed_is_flushed_if_it_succeeds) {
   int steps = 0;
   for (int left = 0; left <= 0 && steps < 1000; ++steps) {
@@ -275,6 +276,7 @@ TEST(DurabilityOfTransactions, a_commit_that_cannot_be_flushed_fails) {
   EXPECT_EQ(db.value("SELECT count(*) FROM oplog_status"), "0");
 }
 
+// marks: long
 TEST(DurabilityMemory, that_runs_out_does_not_change_the_setting) {
   FailingMemory memory;
   const TemporaryDirectory directory;

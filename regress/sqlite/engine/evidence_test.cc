@@ -1,6 +1,5 @@
 // fence_refusals and fence_stat: what a connection was refused, whatever became of the
 // transaction.
-// marks: quick
 #include "regress/sqlite/failing_memory.h"
 #include "regress/sqlite/verified_file.h"
 

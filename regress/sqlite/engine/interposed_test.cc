@@ -1,5 +1,4 @@
 // Triggers and tables of others that stand between Fence and its rows.
-// marks: quick
 #include "regress/sqlite/scene.h"
 
 namespace fence::test {

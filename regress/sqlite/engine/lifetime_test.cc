@@ -1,7 +1,6 @@
 // Loading and closing: nothing that an application does with its connections
 // needs to know of Fence. Every Database of these tests also checks, when it goes,
 // that sqlite3_close returns SQLITE_OK.
-// marks: quick
 #include <thread>
 
 #include "regress/sqlite/harness.h"

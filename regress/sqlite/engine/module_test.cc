@@ -1,5 +1,4 @@
 // Fence's modules replaced, dropped, loaded again and borrowed.
-// marks: quick
 #include "regress/sqlite/scene.h"
 
 namespace fence::test {

@@ -1,6 +1,5 @@
 // Interfaces of SQLite that write without a statement of SQL: incremental blobs
 // and changesets.
-// marks: quick
 #include "regress/sqlite/scene.h"
 
 namespace fence::test {

@@ -1,5 +1,4 @@
 // On which files Fence gives its promise, and what it says on the others.
-// marks: quick
 #include "regress/sqlite/harness.h"
 
 namespace fence::test {

@@ -1,6 +1,5 @@
 // DDL by somebody who does not have the extension. SQLite lets the owner of a file
 // do that; what cannot be refused is noticed by the owner's next append (ZF020).
-// marks: quick
 #include "regress/sqlite/scene.h"
 
 namespace fence::test {

@@ -1,5 +1,4 @@
 // Attacks on what keys live on: values, modes, floors, deleted and ownerless records.
-// marks: quick
 #include "regress/sqlite/scene.h"
 
 namespace fence::test {

@@ -1,7 +1,6 @@
 // The arguments of fence_protect and fence_unprotect as programs bind them: what is no table, no
 // column, no key and no policy. The cases that PostgreSQL has as well are in
 // conformance/protect.sql.
-// marks: quick
 #include "regress/sqlite/owned_log.h"
 #include "regress/sqlite/protected_table.h"
 

@@ -159,6 +159,7 @@ TEST(ProtectedMemory, X_when_it_runs_out_no_row_of_another_key_changes) {
   }
 }
 
+// marks: long
 TEST(ProtectedMemory, when_it_runs_out_settings_and_resets_apply_whole_or_not_at_all) {
   FailingMemory memory;
   TemporaryDirectory directory;
@@ -204,6 +205,7 @@ TEST(ProtectedMemory, when_it_runs_out_settings_and_resets_apply_whole_or_not_at
   }
 }
 
+// marks: long
 TEST(ProtectedMemory, X_when_it_runs_out_fence_is_installed_whole_or_not_at_all) {
   FailingMemory memory;
   TemporaryDirectory directory;
@@ -222,6 +224,7 @@ TEST(ProtectedMemory, X_when_it_runs_out_fence_is_installed_whole_or_not_at_all)
   EXPECT_FALSE(failed) << "there are more allocations than were tried";
 }
 
+// marks: long
 TEST(ProtectedMemory, X_when_it_runs_out_a_table_is_protected_whole_or_not_at_all) {
   FailingMemory memory;
   TemporaryDirectory directory;

@@ -104,6 +104,7 @@ def owned(left):
     return collections.Counter(repr(ast.literal_eval(row)[1:3]) for row in others(left))
 
 
+@pytest.mark.long(but="owner")
 @pytest.mark.parametrize("inserts", [None, "owner", "anyone"])
 @pytest.mark.parametrize("seed", range(12))
 def test_random_statements_change_rows_of_asserted_keys_only(path, seed, inserts):

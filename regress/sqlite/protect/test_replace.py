@@ -10,8 +10,6 @@ from commands import succeed
 from fenced_file import EPOCH, OWNER, connect
 from sqlite.job_table import COLUMNS, PROTECT, SET_UP, WARN, findings, refused, rows
 
-pytestmark = pytest.mark.quick
-
 ASSERT = f"SELECT fence_assert('n', 'k', {EPOCH}, '{OWNER}')"
 MOVES = "UPDATE job SET email = NEW.email WHERE id = 'k'"
 TAKES = "REPLACE INTO job(id, email) VALUES ('new', 'new@')"

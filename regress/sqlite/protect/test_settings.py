@@ -75,7 +75,6 @@ def test_no_statement_changes_an_owned_column_without_an_assertion(db):
                       " (id, state, v, parent, email, 'seen', rowid + 10)").rowcount == 2
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("encoding", ["UTF-8", "UTF-16le"])
 def test_values_are_compared_by_type_and_bytes(encoding):
     values = ["NULL", "0", "0.0", "-0.0", "'0'", "'0 '", "x'30'", "''", "x''", "zeroblob(2)",
@@ -92,7 +91,6 @@ def test_values_are_compared_by_type_and_bytes(encoding):
                 refused(db, f"UPDATE job SET v = {new} WHERE id = {key}")
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("shape, key, replaces", [
     ("(id INTEGER PRIMARY KEY, v, w)", "'[\"id\"]'", "REPLACE INTO job(id) VALUES (1)"),
     ("(id INTEGER PRIMARY KEY, v, w)", "'[\"id\"]'", "UPDATE job SET oid = 3 WHERE id = 1"),
@@ -114,7 +112,6 @@ def test_a_row_of_the_same_key_is_not_replaced(open_file, shape, key, replaces):
     assert rows(db, "SELECT count(*) FROM job") == [(3,)]
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("index", ["(id, note) WHERE note", "(id, lower(note))"])
 def test_an_index_that_hides_what_replace_deletes_is_refused(db, index):
     db.executescript(f"""SELECT fence_protect_columns('job', NULL);
@@ -124,7 +121,6 @@ def test_an_index_that_hides_what_replace_deletes_is_refused(db, index):
     assert rows(db, SETTINGS) == [(None, "owner", "refuse")]
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("ddl, code", [
     ("CREATE UNIQUE INDEX later ON job(note)", "ZF020"),
     ("DROP TRIGGER fence_p_job_displace", "ZF020"),
@@ -137,7 +133,6 @@ def test_ddl_in_the_middle_of_a_transaction_opens_nothing(db, ddl, code):
     refused(db, "UPDATE OR REPLACE job SET note = 2", code)
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("columns", [COLUMNS, "SELECT fence_protect_columns('job', NULL)"],
                          ids=["listed", "all"])
 @pytest.mark.parametrize("replaces", ["REPLACE INTO job(id, note) VALUES ('mine', 1)",
@@ -149,7 +144,6 @@ def test_an_index_that_an_owner_adds_after_a_write_opens_no_other_row(db, column
     refused(db, replaces, "ZF020")
 
 
-@pytest.mark.quick
 def test_other_ways_to_write_stay_closed(db, path, tmp_path):
     refused(db, "ALTER TABLE job DROP v", "error in trigger fence_p_job_columns")
     with pytest.raises(sqlite3.Error, match="cannot open indexed column"):
@@ -165,7 +159,6 @@ def test_other_ways_to_write_stay_closed(db, path, tmp_path):
         db.rollback()
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("function", ["fence_same_v1", "fence_columns_v1"])
 def test_a_function_that_an_authorizer_ignores_opens_nothing(db, function):
     db.set_authorizer(lambda _action, _table, name, *_:
@@ -173,7 +166,6 @@ def test_a_function_that_an_authorizer_ignores_opens_nothing(db, function):
     refused(db, "UPDATE job SET v = 2")
 
 
-@pytest.mark.quick
 def test_a_wide_table_can_list_every_column(db):
     names = [f"c{number}" for number in range(1200)]
     db.executescript(f"""BEGIN; CREATE TABLE wide(id, note, {', '.join(names)});
@@ -183,7 +175,6 @@ def test_a_wide_table_can_list_every_column(db):
     refused(db, "UPDATE wide SET c1199 = 1")
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("opens", ["SELECT fence_override('pair')",
                                    "SELECT fence_protect_mode('pair', 'warn')"])
 def test_an_invalid_key_of_several_columns_can_be_repaired(db, opens):
@@ -194,7 +185,6 @@ def test_an_invalid_key_of_several_columns_can_be_repaired(db, opens):
     assert db.execute("UPDATE pair SET b = 2").rowcount == 1
 
 
-@pytest.mark.quick
 def test_an_upgrade_keeps_the_triggers_of_a_release(tmp_path):
     path = shutil.copy(release.SQLITE / "0.2.0.db", tmp_path)
     triggers = "SELECT sql FROM sqlite_schema WHERE name GLOB 'fence_p_*'"
@@ -209,7 +199,6 @@ def test_an_upgrade_keeps_the_triggers_of_a_release(tmp_path):
         assert rows(db, triggers) == before
 
 
-@pytest.mark.quick
 def test_an_override_does_not_follow_a_cascade_or_another_connection(db, open_file):
     db.executescript("""SELECT fence_protect('parent', 'n', '["id"]');
                         BEGIN; SELECT fence_override('main."PARENT"')""")
@@ -222,7 +211,6 @@ def test_an_override_does_not_follow_a_cascade_or_another_connection(db, open_fi
     other.rollback()
 
 
-@pytest.mark.quick
 def test_other_connections_notice_a_new_mode_at_once(db, open_file):
     other = open_file(isolation_level=None)
     for _ in range(2):
@@ -232,7 +220,6 @@ def test_other_connections_notice_a_new_mode_at_once(db, open_file):
         refused(other, "UPDATE job SET v = v + 1")
 
 
-@pytest.mark.quick
 def test_a_report_changes_nothing_that_the_application_sees(db):
     db.executescript(f"SELECT fence_protect_columns('job', NULL); {WARN}; BEGIN")
     warned = "SELECT warned_at FROM fence_protected_settings"
@@ -254,7 +241,6 @@ def test_warned_at_moves_once_a_second(db):
     assert seen[1] - seen[0] >= 1000
 
 
-@pytest.mark.quick
 def test_the_log_has_one_report_for_each_table_and_transaction(db, path):
     db.execute(WARN)
     printed = succeed("sqlite3", "-cmd", ".log stdout", "-cmd", f".load {EXTENSION}", path, """
@@ -268,7 +254,6 @@ def test_the_log_has_one_report_for_each_table_and_transaction(db, path):
     assert re.match('fence_override: .* table "job"', third)
 
 
-@pytest.mark.quick
 def test_unasserted_writes_do_not_push_other_refusals_out_of_the_log(db):
     stale = f"SELECT oplog_metadata_upsert('n', 'k', 1, '{OWNER}')"
     refused(db, stale, "ZF001")
@@ -279,7 +264,6 @@ def test_unasserted_writes_do_not_push_other_refusals_out_of_the_log(db):
         ("ZF001", "n", "k"), *[("ZF005", "n", "k")] * 128, ("ZF001", "n", "k")]
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("change", [WARN, "DROP TRIGGER fence_p_job_update",
                                     "ALTER TABLE job RENAME TO new_job"])
 def test_the_repairs_of_the_doctor_keep_the_settings(db, change):
@@ -289,7 +273,6 @@ def test_the_repairs_of_the_doctor_keep_the_settings(db, change):
     assert (findings(db), rows(db, SETTINGS)) == ([], [SHARED])
 
 
-@pytest.mark.quick
 def test_the_settings_cannot_be_written_directly(db, path):
     table = "fence_protected_setting_v1"
     with contextlib.closing(sqlite3.connect(path, isolation_level=None)) as plain:
@@ -302,7 +285,6 @@ def test_the_settings_cannot_be_written_directly(db, path):
             refused(db, sql)
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("edit", ["mode = 'warn'", "columns = '[]'", "inserts = 'all'"])
 def test_edited_settings_are_noticed_and_the_repair_discards_them(db, path, open_file, edit):
     succeed("sqlite3", path, ".dbconfig enable_trigger off",
@@ -316,7 +298,6 @@ def test_edited_settings_are_noticed_and_the_repair_discards_them(db, path, open
     assert rows(db, SETTINGS) == [(None, "owner", "refuse")]
 
 
-@pytest.mark.quick
 def test_a_django_migration_in_a_shared_memory_database_keeps_the_settings():
     with contextlib.ExitStack() as opened:
         db, other = (opened.enter_context(contextlib.closing(connect(

@@ -1,6 +1,5 @@
 // The life of a home: a token never comes back, whatever became of the machine or the file, and
 // what counts outside the database is waited out. R-numbers are those of the scenarios.
-// marks: quick
 #include "regress/sqlite/counting_vfs.h"
 #include "regress/sqlite/lock_calls.h"
 

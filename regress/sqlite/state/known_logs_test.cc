@@ -1,5 +1,4 @@
 // What a connection remembers from one call to the next, and all that must make it forget.
-// marks: quick
 #include "regress/sqlite/protected_table.h"
 
 namespace fence::test {

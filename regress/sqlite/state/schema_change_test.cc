@@ -1,5 +1,4 @@
 // DDL on Fence's tables and triggers by a connection that has the extension.
-// marks: quick
 #include "regress/sqlite/scene.h"
 
 namespace fence::test {

@@ -46,11 +46,13 @@ def repairs(said, words):
     return [repair for problem, repair in said["doctor"].items() if words in problem]
 
 
+@pytest.mark.long(but="python-oldest")
 @pytest.mark.parametrize("build", ["python-oldest", "python"])
 def test_conformance(build):
     succeed(python_of(build), variant.TOP / "regress/conformance/run.py")
 
 
+@pytest.mark.long(but="debian")
 @pytest.mark.parametrize("build", ["python-oldest", "debian", "python"])
 def test_long_calls_stop_when_interrupted_and_change_nothing(build):
     succeed(sys.executable if build == "debian" else python_of(build),

@@ -1,6 +1,5 @@
 // What carries the doom to COMMIT is a TEMP table that the application can see,
 // drop and shadow: none of that lets a doomed transaction commit.
-// marks: quick
 #include "regress/sqlite/transaction.h"
 
 namespace fence::test {

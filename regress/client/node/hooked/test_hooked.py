@@ -42,6 +42,7 @@ def test_case(case, library, place, database, players, request):
                   "port": proxy.port if proxy else where["port"]}, stage, proxy)
 
 
+@pytest.mark.long(but="postgresql")
 @NOT_ON_SQLITE
 @pytest.mark.parametrize("program", ["driver", "mixed", "oddities"])
 def test_program(place, database, node, program):
