@@ -108,6 +108,7 @@ class PausedTransaction(Play):
         self.expect(report["transaction"] == "INTRANS",
                     f"A is not inside a transaction: {report['transaction']}")
         self.timeline.event("A", f"runs BEGIN and appends {idx} {BY_A_TOO_LATE!r}")
+        self.show_call("fenced_append", self.a, IDX, BY_A_TOO_LATE)
         self.freeze_a("has not committed yet")
         state = self.session_of_a()
         self.timeline.detail("server", f"A's session {self.a.about['backend']} is {state[0]} "
@@ -132,11 +133,13 @@ class PausedTransaction(Play):
         self.expect(claim.error is None, f"B could not claim the key: {claim.error}")
         self.timeline.event("B", f"claims {NAMESPACE}/{KEY} at epoch {EPOCH_OF_B} "
                                  f"in {claim.ms:.1f} ms; the last idx is {claim.value}")
+        self.show_call("oplog_metadata_upsert", self.b)
         self.expect(claim.value == max(BY_A), f"expected last idx {max(BY_A)}, got {claim.value}")
         for idx, payload in BY_B.items():
             reply, more_looks, more_waits = self.ask_and_watch(self.b, "append", idx=idx,
                                                                payload=payload)
             self.timeline.event("B", f"appends {idx} {payload!r} in {reply.ms:.1f} ms")
+            self.show_call("fenced_append", self.b, idx, payload)
             self.expect(reply.error is None, f"entry {idx} was not stored: {reply.error}")
             looks += more_looks
             waits += more_waits
@@ -167,6 +170,7 @@ class PausedTransaction(Play):
         insisted = self.need(self.a, "insist", idx=idx, payload=BY_A_TOO_LATE).value
         self.timeline.event("A", f"tries again: BEGIN, SAVEPOINT, append {idx} {BY_A_TOO_LATE!r}, "
                                  "ROLLBACK TO, COMMIT")
+        self.show_call("fenced_append", self.a, idx, BY_A_TOO_LATE)
         self.check_doomed(insisted["commit"])
 
     def go_on(self):
@@ -174,7 +178,7 @@ class PausedTransaction(Play):
         self.append_all(self.b, BY_B_AT_THE_END)
 
     def read_back(self):
-        self.act("A third session reads the log:")
+        self.act("A third session reads fence.oplog_entries:")
         log = self.show_log(self.observer.execute(
             "SELECT idx, epoch, payload FROM fence.oplog_entries ORDER BY idx, epoch").fetchall())
         self.check_log(log, BY_A, {**BY_B, **BY_B_AT_THE_END})

@@ -86,6 +86,7 @@ class PausedWriter(Play):
         claim = self.need(self.b, "claim", epoch=EPOCH_OF_B)
         self.timeline.event("B", f"claims {NAMESPACE}/{KEY} at epoch {EPOCH_OF_B} "
                                  f"in {claim.ms:.0f} ms; the last idx is {claim.value}")
+        self.show_call("oplog_metadata_upsert", self.b)
         self.expect(claim.value == max(BY_A), f"expected last idx {max(BY_A)}, got {claim.value}")
         self.append_all(self.b, BY_B)
 
@@ -96,11 +97,13 @@ class PausedWriter(Play):
         self.thaw_a()
         reply = self.a.receive()
         self.timeline.event("A", f"tries to append {idx} {BY_A_TOO_LATE!r}")
+        self.show_call("fenced_append", self.a, idx, BY_A_TOO_LATE)
         self.check_refusal(reply.error, "its entry was stored")
 
         insisted = self.need(self.a, "insist", payload=BY_A_TOO_LATE).value
         self.timeline.event("A", f"tries again: BEGIN, append {insisted['idx']} {BY_A_TOO_LATE!r}, "
                                  "ignore the error, COMMIT")
+        self.show_call("INSERT INTO fenced_append VALUES ", self.a, insisted["idx"], BY_A_TOO_LATE)
         self.check_doomed(insisted["commit"])
 
     def go_on(self):
@@ -108,7 +111,7 @@ class PausedWriter(Play):
         self.append_all(self.b, BY_B_AT_THE_END)
 
     def read_back(self):
-        self.act("A third connection reads the log without loading Fence:")
+        self.act("A third connection reads oplog_entries without loading Fence:")
         db = sqlite3.connect(self.file)
         try:
             rows = db.execute("SELECT idx, epoch, payload FROM oplog_entries"

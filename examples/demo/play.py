@@ -83,10 +83,18 @@ class Play:
             raise Impossible(f"{actor.name} could not {do}: {reply.error}")
         return reply
 
+    def show_call(self, start: str, actor: Actor, *arguments: object) -> None:
+        """Names the SQL behind a step. A writer is a secret, so :a or :b stands for it."""
+        if actor.about["fingerprint"]:  # An actor on an ordinary table has no writer.
+            epoch, writer = (EPOCH_OF_A, ":a") if actor is self.a else (EPOCH_OF_B, ":b")
+            words = [repr(NAMESPACE), repr(KEY), str(epoch), writer, *map(repr, arguments)]
+            self.timeline.detail("sql", f"{start}({', '.join(words)})")
+
     def claim_empty(self, actor, epoch):
         last = self.need(actor, "claim", epoch=epoch).value
         self.timeline.event(actor.name, f"claims {NAMESPACE}/{KEY} at epoch {epoch}; "
                                         "the log is empty")
+        self.show_call("oplog_metadata_upsert", actor)
         self.expect(last is None, f"expected an empty log, but its last idx is {last}")
 
     def append_all(self, actor, entries):
@@ -95,6 +103,7 @@ class Play:
         self.timeline.event(actor.name, "appends " + ", ".join(
             f"{idx} {payload!r}" for idx, payload in entries.items()))
         for idx, error in zip(entries, errors):
+            self.show_call("fenced_append", actor, idx, entries[idx])
             self.expect(error is None, f"entry {idx} was not stored: {error}")
 
     def freeze_a(self, where):

@@ -1,15 +1,19 @@
 """The demo as a person or a script meets it: what it says, how it ends, what it leaves behind."""
 
+import contextlib
 import os
 import pty
 import re
 import select
 import signal
+import sqlite3
 import subprocess
 
 import pytest
 import variant
 from docs.demo_stage import LONGEST, PYTHON, Stage, go_to_prompt
+from fenced_file import connect
+from manual import WRITERS
 
 pytestmark = pytest.mark.long
 
@@ -45,6 +49,22 @@ def test_the_thawed_writer_is_refused_and_the_log_is_whole(stage):
     # In one line: what it would mean to be frozen inside a write transaction.
     assert lines[-2].startswith("If A paused inside a write transaction, B would wait")
     assert "WRONG" not in done.stdout
+
+
+def test_the_sql_that_it_names_gives_the_log_that_it_shows(stage):
+    said, refused = stage.run().stdout, 0
+    with contextlib.closing(connect(":memory:")) as db:
+        db.isolation_level = None
+        db.execute("SELECT fence_install()").fetchall()
+        for sql in re.findall(r"^ +sql +(.*)", said, re.M):
+            try:
+                db.execute(sql if sql.startswith("INSERT") else f"SELECT {sql}", WRITERS).fetchall()
+            except sqlite3.Error as error:
+                refused += "stale_epoch" in str(error)
+        log = db.execute("SELECT idx || '', epoch || '', payload || '' FROM oplog_entries"
+                         " ORDER BY idx").fetchall()
+
+    assert (log, refused) == (re.findall(r"^ +(\d) +(\d) +(\w+)$", said, re.M), 2)
 
 
 def test_it_runs_twice_and_leaves_neither_files_nor_processes(stage):
