@@ -49,6 +49,7 @@ plugins:
 # The common path comes first.
 nav:
   - Home: README.md
+  - All pages: docs/README.md
   - Tutorial: docs/tutorial.md
   - docs/concepts.md
   - Guides:

@@ -10,8 +10,7 @@ pytestmark = pytest.mark.long
 
 
 def test_one_line_installs_the_command(tmp_path):
-    [line] = {re.search(r"make client &&[\w -]*\w", (TOP / page).read_text())[0]
-              for page in ("README.md", "docs/operations/install.md")}
+    line = re.search(r"make client &&.*", (TOP / "docs/operations/install.md").read_text())[0]
     succeed("sh", "-c", line.replace("sudo ", ""),
             env={**os.environ, "MAKEFLAGS": f"BUILD={BUILD} DESTDIR={tmp_path}"})
     fence = tmp_path / "usr/bin/fence"

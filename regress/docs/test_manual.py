@@ -25,7 +25,6 @@ RUN_ELSEWHERE = {"cpp.md": {"cpp", "console"}, "cli.md": {"console"}, "go.md": {
                  "monitoring.md": {"pgsql"},  # through client/monitored.py
                  "django.md": {"python"}, "fastapi.md": {"python", "pgsql"},
                  "nestjs.md": {"diff", "ts", "pgsql"}, "fastify.md": {"diff", "ts", "pgsql"},
-                 "README.md": {"python", "js", "diff"},
                  "spring.md": {"diff", "java", "pgsql", "xml"}}
 
 
@@ -52,7 +51,7 @@ def test_every_link_resolves(page):
 
 def test_the_readme_leads_to_every_page():
     indexes = [transcript.TOP / folder / "README.md"
-               for folder in ("", "docs/reference", "docs/internals")]
+               for folder in ("", "docs", "docs/reference", "docs/internals")]
     linked = {index.parent / path for index in indexes
               for path in re.findall(r"\]\(([^)#:]+)", index.read_text(encoding="utf-8"))}
     assert set(transcript.PAGES[1:]) - linked == set()
@@ -72,7 +71,8 @@ def test_every_example_is_run(page):
     # test_sql_examples.py runs sql, and test_readme.py checks the make targets of sh.
     accepted = {"sql", "sh", "text"} | RUN_ELSEWHERE.get(page.name, set())
     assert [block[0] for block in transcript.BLOCK.finditer(text) if block[1] not in accepted
-            and not re.match(r"(#|//) (leader|scheduler|member|request|pay|nightly)\.", block[2])
+            and not re.match(r"(#|//) (leader|scheduler|member|request|pay|nightly|billing)\.",
+                             block[2])
             and text.count("\n", 0, block.start()) + 1 not in run] == []
 
 

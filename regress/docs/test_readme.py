@@ -2,6 +2,7 @@
 import contextlib
 import json
 import re
+import sqlite3
 import subprocess
 import sys
 
@@ -11,7 +12,7 @@ import pytest
 import readme_leader
 import transcript
 import variant
-from commands import succeed
+from commands import BUILD, succeed
 from docs.guide_project import blocks
 from manual import statements
 from pgserver import Server
@@ -21,6 +22,7 @@ from silent_host import SilentHost
 from sql_edition import APP, INSTALLER, SqlServer
 
 NEW_INSTALLATION = True
+TEXT = README.read_text(encoding="utf-8")
 CHECKLIST = transcript.TOP / "docs/operations/production.md"
 
 
@@ -64,35 +66,61 @@ def run(set_up, start, tmp_path):
 
 @pytest.mark.quick
 def test_the_first_screen_has_the_version_and_the_commands():
-    screen = "".join(README.read_text(encoding="utf-8").splitlines(keepends=True)[:20])
+    screen = "".join(TEXT.splitlines(keepends=True)[:20])
     version = json.loads((transcript.TOP / "package.json").read_text())["version"]
 
     assert f"version {version}." in screen
     assert re.findall(r"^make \w+", screen, re.M) == ["make demo", "make check"]
 
 
-@pytest.mark.parametrize("name", [pytest.param("billing.py", marks=pytest.mark.newest),
-                                  "billing.mjs"])
-def test_the_job_writes_its_protected_table_once(name, start, tmp_path):
+def check_pasted(shell, command, **options):
+    """The shell prints the results of the block that names it, and otherwise only empty lines."""
+    block, = (body for _, body in transcript.BLOCK.findall(TEXT) if body.startswith(f"-- {shell}"))
+    done = subprocess.run(command, input=block, cwd=transcript.TOP, text=True, timeout=LONGEST,
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=True, **options)
+    shown, printed = re.findall("--> (.*)", block), re.findall(".+", done.stdout)
+
+    assert "stale_epoch" in done.stdout
+    assert transcript.shows("\n".join(shown), "\n".join(printed)), done.stdout
+
+
+@pytest.mark.quick
+def test_psql_prints_what_is_shown(server):
+    options = re.search("&& psql (.*)", TEXT)[1].split()
+    check_pasted("psql", [server.bindir / "psql", "-X", *options], env=server.environment())
+
+
+@pytest.mark.quick
+def test_the_sqlite_shell_prints_what_is_shown():
+    command = re.search("`(make sqlite-shell .*?)`", TEXT)[1].split()
+    check_pasted("sqlite3", [*command, "-s", f"BUILD={BUILD}"])
+
+
+def test_a_driver_loads_the_library_by_the_path_of_the_set_up(monkeypatch):
+    path, sql = re.search(r'`load_extension\("build(.*?)"\)`.*?`(.*?)`', TEXT).groups()
+    monkeypatch.chdir(transcript.TOP)
+    with contextlib.closing(sqlite3.connect(":memory:")) as db:
+        db.enable_load_extension(True)
+        db.load_extension(f"{BUILD}{path}")
+        db.execute(sql).fetchall()
+
+        assert db.execute("SELECT count(*) FROM oplog_entries").fetchall() == [(0,)]
+
+
+@pytest.mark.parametrize("name, page", [
+    pytest.param("billing.py", README, marks=pytest.mark.newest, id="billing.py"),
+    pytest.param("billing.mjs", readme_leader.PROGRAMS, id="billing.mjs")])
+def test_the_job_writes_its_protected_table_once(name, page, start, tmp_path):
     if name.endswith(".mjs"):
         node_modules.link_modules(tmp_path)
     with server_after(README, "sql") as server:
         for outcome in "ran", "skipped":
-            job = start_as_app(start, server, readme_leader.save(name, tmp_path, README))
+            job = start_as_app(start, server, readme_leader.save(name, tmp_path, page))
             assert (job.process.wait(LONGEST), job.said().split()[-1]) == (0, outcome), job.said()
 
         assert server.sql("SELECT count(*) FROM invoice") == "1"
         with server.connect(user="app") as db, pytest.raises(psycopg.Error, match="not_asserted"):
             db.execute("INSERT INTO invoice(cents) VALUES (100)")
-
-
-@pytest.mark.quick
-def test_the_spring_lines_are_those_of_the_tested_guide():
-    text = README.read_text(encoding="utf-8")
-    dependency = ":".join(re.findall(r">(.+)</", *blocks("spring", "xml")))
-
-    assert f"`{dependency}`" in text
-    assert dict(transcript.BLOCK.findall(text))["diff"] in blocks("spring", "diff")
 
 
 @pytest.mark.newest(also="debian")
@@ -168,16 +196,6 @@ def test_the_checklist_satisfies_the_doctor_and_counts_the_connections(edition, 
               environment=server.variables()).wait_until_it_says("leading")
 
         assert server.sql("SELECT count(*) FROM pg_stat_activity WHERE usename = 'app'") == stated
-
-
-@pytest.mark.quick
-def test_make_sqlite_shell_opens_a_shell_with_fence_loaded():
-    build = transcript.extension().parents[1]
-    done = subprocess.run(["make", "-s", f"BUILD={build}", "sqlite-shell", "FILE=:memory:"],
-                          input="SELECT fence_install();", cwd=transcript.TOP, text=True,
-                          capture_output=True, timeout=transcript.LONGEST, check=False)
-
-    assert (done.returncode, done.stdout, done.stderr) == (0, "7\n", "")
 
 
 @pytest.mark.quick

@@ -21,7 +21,8 @@ def statements(page: Path, engine: str) -> list[tuple[int, str, list[str]]]:
     text = page.read_text(encoding="utf-8")
     found: list[tuple[int, str, list[str]]] = []
     for block in transcript.BLOCK.finditer(text):
-        only = re.match(rf"-- ({'|'.join(ENGINES)})\b", block[2])
+        # docs/test_readme.py pastes the blocks that name a shell into that shell.
+        only = re.match(rf"-- ({'|'.join(ENGINES)}|psql|sqlite3)\b", block[2])
         if block[1] != "sql" or (only and only[1] != engine):
             continue
         sql = ""
