@@ -34,9 +34,8 @@ def results(request, server, tmp_path_factory):
 def case(path):
     """A spec has its marks in a line `# marks: NAME…`, which isolationtester does not print."""
     lines = re.findall(r"^# marks: (.+)$", path.read_text(), re.MULTILINE)
-    marks = ["quick"] if path.suffix == ".sql" else " ".join(lines).split()
     return pytest.param(path, id=f"{path.parent.name}/{path.stem}",
-                        marks=[getattr(pytest.mark, name) for name in marks])
+                        marks=[getattr(pytest.mark, name) for name in " ".join(lines).split()])
 
 
 @pytest.mark.every_build

@@ -101,7 +101,7 @@ def play(stage, left_out=()):
     assert found == situations
 
 
-@plays(*ENGINES, first=pytest.mark.quick)
+@plays(*ENGINES)
 @minimal
 def test_a_tick_is_done_if_and_only_if_its_work_has_committed(stage):
     play(stage)

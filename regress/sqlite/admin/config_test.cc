@@ -1,5 +1,4 @@
 // fence_config, fence_capabilities, fence_version, fence_fingerprint (spec 2.5 and 2.6).
-// marks: quick
 #include "regress/sqlite/owned_log.h"
 
 namespace fence::test {

@@ -1,5 +1,4 @@
 // fence_repair(): what differs from what fence_install makes is made anew, and nothing else.
-// marks: quick
 #include "regress/sqlite/doctor_case.h"
 #include "regress/sqlite/failing_memory.h"
 

@@ -1,5 +1,4 @@
 // fenced_delete and fenced_drop_prefix: cancellation, a full disk, tampering and old snapshots.
-// marks: quick
 #include "regress/sqlite/key_calls.h"
 
 namespace fence::test {

@@ -1,6 +1,5 @@
 // When a call takes the file's write lock, how long it waits for it, and that a
 // stale caller hears "stale" rather than "busy" wherever that can be known.
-// marks: quick
 #include "regress/sqlite/harness.h"
 
 namespace fence::test {
