@@ -2,12 +2,14 @@
 from __future__ import annotations
 
 import inspect
-from contextlib import contextmanager
+from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
 from functools import wraps
 from typing import Any, Callable, ContextManager, Iterator, TypeVar, cast
 
 Function = TypeVar("Function", bound=Callable[..., Any])
+# All the functions that one of these decorators returns have the same code.
+CONTEXT_MANAGERS = [cast(Any, one)(iter).__code__ for one in (contextmanager, asynccontextmanager)]
 
 
 class Scope:
@@ -45,6 +47,10 @@ def only_within(chosen: tuple[Scope, ...]) -> Iterator[None]:
         scopes.reset(token)
 
 
+def also_within(carried: tuple[Scope, ...]) -> ContextManager[None]:
+    return only_within((*(one for one in scopes.get() if one not in carried), *carried))
+
+
 @contextmanager
 def unfenced() -> Iterator[None]:
     """Makes no owner current in its with statement, and in the tasks that are created there.
@@ -70,15 +76,12 @@ def carry(function: Function) -> Function:
     require_function("carry", function)
     carried = scopes.get()
 
-    def inside() -> ContextManager[None]:
-        return only_within((*(one for one in scopes.get() if one not in carried), *carried))
-
     def plain(*arguments: Any, **options: Any) -> Any:
-        with inside():
+        with also_within(carried):
             return function(*arguments, **options)
 
     async def awaiting(*arguments: Any, **options: Any) -> Any:
-        with inside():
+        with also_within(carried):
             return await function(*arguments, **options)
     chosen: Any = awaiting if inspect.iscoroutinefunction(function) else plain
     return cast(Function, wraps(function)(chosen))
@@ -87,5 +90,6 @@ def carry(function: Function) -> Function:
 def require_function(caller: str, function: object) -> None:
     if not callable(function):
         raise TypeError(f"{caller} needs a function, not {type(function).__name__}")
-    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+    if (inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function)
+            or getattr(function, "__code__", None) in CONTEXT_MANAGERS):
         raise TypeError(f"{caller} cannot take a generator, whose body would run without its owner")

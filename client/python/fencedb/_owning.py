@@ -19,6 +19,7 @@ from ._errors import Contended
 from ._lease.campaign import acquire
 from ._lease.job import Calls
 from ._lease.session_state import SessionState
+from ._logger import warn_once
 from ._owner import Owner
 from ._runtime import finish
 from ._transaction.block import current_blocks
@@ -26,6 +27,28 @@ from ._transaction.job_steps import JobSteps
 from ._transaction.owner_calls import Ownership
 
 WRONG_KIND = "owning needs AsyncSession for an async function, and Session for a plain one"
+WRONG_ORDER = "put owning below that decorator"
+# A worker finds these in its queue's registry, so it never calls a decorator above them.
+TASKS = {"celery.app.task.Task", "django.tasks.base.Task", "dramatiq.actor.Actor",
+         "huey.api.TaskWrapper", "procrastinate.tasks.Task",
+         "taskiq.decor.AsyncTaskiqDecoratedTask"}
+COMMAND, GROUP = "click.core.Command", "click.core.Group"
+
+
+def classes_of(value: object) -> set[str]:
+    """Unlike `type`, `__class__` looks through a proxy, such as that of Celery's shared_task."""
+    return {f"{one.__module__}.{one.__name__}" for one in value.__class__.__mro__}
+
+
+def check_order(function: Any) -> None:
+    """Looks for a decorator below `owning` that has registered the function without it."""
+    inner = inspect.unwrap(function, stop=lambda one: classes_of(one) & {*TASKS, COMMAND})
+    if tasks := (classes := classes_of(inner)) & TASKS:
+        raise TypeError(f"owning stands above the decorator of a {tasks.pop()}, which a worker"
+                        f" would run without its key; {WRONG_ORDER}")
+    if COMMAND in classes and GROUP not in classes:  # A direct call of the result does get the key.
+        warn_once(f"owning stands above the decorator of the command '{inner.name}', which a group"
+                  " of click would run without its key", WRONG_ORDER)
 
 
 def signature_of(function: Callable[..., Any], **options: Any) -> inspect.Signature:
@@ -59,6 +82,7 @@ class Owning:
         self.schedule = None if min_interval is None else schedule(None, min_interval)
 
     def decorate(self, function: Any) -> Any:
+        check_order(function)
         require_function("owning", function)
         if inspect.iscoroutinefunction(function) != self.session.runtime.awaits:
             raise TypeError(WRONG_KIND)

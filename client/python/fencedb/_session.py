@@ -199,10 +199,13 @@ class Session(Generic[Connection]):
         With `follow_owner`, that fences the function's queries. A call that is already inside a
         block of its key joins that owner, unless it has `min_interval`.
 
+        Put it below any decorator that registers the function, such as a task's or a route's. Pass
+        IDs and read inside the function, because an object that was loaded earlier may be stale.
+
         Args:
             namespace: The group of keys, 1 to 255 bytes. It need not be created first.
             key: A format for `str.format`, whose fields name the function's parameters, as in
-                `"{order_id}"` or `"{order.id}"`.
+                `"{order_id}"` or `"{request.user.id}"`.
             wait: Seconds to wait for the key and for the database. None means no limit.
             max_hold: Seconds after which the lease is no longer renewed. None means no limit.
             min_interval: Makes each call a job of `Session.once`. The call returns None, without
@@ -212,8 +215,9 @@ class Session(Generic[Connection]):
         Raises:
             Contended: from a call, if the key is still taken after `wait`. With `min_interval`,
                 only during the wait after a failover.
-            TypeError: for a generator, an async function, or a field that names no parameter. From
-                a call, if a field is no str, int, UUID, date or Decimal, nor an Enum of those.
+            TypeError: for a generator, an async function, a task of a queue such as Celery, or a
+                field that names no parameter. From a call, if a field is no str, int, UUID, date or
+                Decimal, nor an Enum of those.
         """
         return Owning(self._state, namespace, key, wait, max_hold, min_interval).decorate
 
