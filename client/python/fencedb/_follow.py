@@ -20,8 +20,9 @@ def follow_owner(target: Target, *, require_owner: bool = False) -> Target:
     An owner is current in the with statement of `acquire`, `once`, `claim`, `admit` and `use`, and
     in the work of a leader, a shard or a periodic job. Elsewhere nothing changes.
 
-    Tasks inherit the current owners. Plain threads and executors do not, unless they are given
-    `carry(function)`. The hook does not see the driver's connection under a framework's own.
+    Tasks inherit the current owners. Plain threads, executors and greenlets do not, unless they are
+    given `carry(function)`. The hook does not see the driver's connection under a framework's own,
+    nor a cursor of Django or a connection of psycopg_pool that was taken before this call.
 
     Args:
         target: Django's `connection` or `connections[alias]`, which hooks that alias in every
@@ -31,8 +32,9 @@ def follow_owner(target: Target, *, require_owner: bool = False) -> Target:
             A later call cannot turn it off.
 
     Raises:
-        SetupError: for any other target, a driver other than psycopg 2 or 3 or asyncpg, or a
-            framework older than Django 4.2 or SQLAlchemy 2.
+        SetupError: for any other target, a driver other than psycopg 2 or 3 or asyncpg, a
+            framework older than Django 4.2 or SQLAlchemy 2, or a target that another copy of this
+            package has hooked.
     """
     if not isinstance(require_owner, bool):
         raise TypeError(f"require_owner must be True or False, not {type(require_owner).__name__}")

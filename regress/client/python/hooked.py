@@ -102,6 +102,15 @@ class OnSqlalchemy(Application):
         return result.scalar() if result.returns_rows else None
 
 
+def note_class():
+    from sqlalchemy import Column, Integer, orm
+
+    class Note(orm.declarative_base()):
+        __tablename__ = "note"
+        n = Column(Integer, primary_key=True)
+    return Note
+
+
 @contextlib.contextmanager
 def django_with(dsn, driver="psycopg", aliases=("default",), require_owner=False, **options):
     """Hooks the first alias. Django picks its driver when the backend is first imported."""

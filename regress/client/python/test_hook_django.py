@@ -105,17 +105,64 @@ def test_a_receiver_of_a_new_connection_is_fenced_on_it(db, stage, session):
     stage.stored("1 2 4")
 
 
-def test_callbacks_of_on_commit(db, stage, session, caplog):
+def test_a_view_under_atomic_requests_queues_its_task_on_commit(db, stage, session):
+    from django.http import HttpResponse
+    from django.test import Client, override_settings
+    from django.urls import path
+
+    @session.owning("app", "a")
+    def view(request):
+        write(1)
+        db.transaction.on_commit(lambda: write(2))
+        db.transaction.on_commit(functools.partial(session.owning("app", "a")(write), 3))
+        return HttpResponse()
+
+    db.connection.settings_dict["ATOMIC_REQUESTS"] = True
+    with override_settings(ROOT_URLCONF=(path("", view),)):
+        assert Client().get("/").status_code == 200
+    stage.stored("1 2 3")
+    stage.free("a")
+
+
+def test_an_enclosing_block_fences_a_late_callback(db, stage, session):
+    with refused(match="ZF003"), session.acquire("app", "outer"):
+        with db.transaction.atomic(), session.acquire("app", "a"):
+            db.transaction.on_commit(lambda: write(1))
+            db.transaction.on_commit(lambda: stage.depose("outer"))
+            with fencedb.unfenced():
+                db.transaction.on_commit(lambda: write(2))
+            db.transaction.on_commit(lambda: write(3))
+    stage.stored("1 2")
+
+
+def test_a_late_callback_needs_unfenced_if_an_owner_is_required(db, stage, session, caplog):
     def late_callback():
         write(1)
 
+    fencedb.follow_owner(db.connection, require_owner=True)
     with db.transaction.atomic(), session.acquire("app", "a"):
         db.transaction.on_commit(late_callback, robust=True)
-        db.transaction.on_commit(functools.partial(write, 2), robust=True)
+        db.transaction.on_commit(fencedb.unfenced()(lambda: write(2)))
         with fencedb.unfenced():
             db.transaction.on_commit(lambda: write(3))
-    assert "late_callback in on_commit" in caplog.text and "has ended" in caplog.text
+    assert "late_callback in on_commit" in caplog.text and "no owner is current" in caplog.text
+    stage.stored("2 3")
 
+
+def test_a_callback_is_no_way_around_a_refusal(db, stage, session):
+    with session.acquire("app", "a"):
+        outliving = fencedb.carry(db.transaction.on_commit)
+    with refused(match="has ended"), db.transaction.atomic():
+        outliving(lambda: write(1))
+    with refused(match="ZF003"), db.transaction.atomic():
+        with refused(), session.acquire("app", "a") as owner:
+            db.transaction.on_commit(lambda: write(2))
+            stage.depose("a")
+            owner.append("refused")
+    stage.stored("")
+
+
+def test_a_refused_commit_drops_its_callbacks(db, stage, session):
     called = []
     with refused(), session.acquire("app", "a"):
         with db.transaction.atomic():
@@ -127,7 +174,7 @@ def test_callbacks_of_on_commit(db, stage, session, caplog):
     with db.transaction.atomic():
         write(6)
     assert called == []
-    stage.stored("3 4 6")
+    stage.stored("4 6")
 
 
 def test_a_test_case_checks_the_key_and_releases_it_at_once(db, stage, session):

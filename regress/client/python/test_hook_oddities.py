@@ -5,7 +5,7 @@ from unittest.mock import patch
 
 import pytest
 from client.python.either import do, fencedb, in_loop, inside
-from client.python.hooked import HOOKED, django_with
+from client.python.hooked import HOOKED, django_with, note_class
 from places import NOT_ON_SQLITE
 from program import LONGEST
 
@@ -58,15 +58,6 @@ async def test_each_two_phase_transaction_of_an_engine_asserts(place, stage, ses
             stage.depose("a")
             db.begin_twophase()
             db.exec_driver_sql(WRITE)
-
-
-def note_class():
-    from sqlalchemy import Column, Integer, orm
-
-    class Note(orm.declarative_base()):
-        __tablename__ = "note"
-        n = Column(Integer, primary_key=True)
-    return Note
 
 
 @pytest.mark.parametrize("lost", ["a", "b"])

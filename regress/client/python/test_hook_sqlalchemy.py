@@ -1,4 +1,5 @@
 """What only SQLAlchemy's hook has to get right."""
+import asyncio
 import contextlib
 import functools
 import logging
@@ -6,7 +7,7 @@ import logging
 import pytest
 from client.current_owner.stage import EXPECTED_IN_LOG
 from client.python.either import connector, do, fencedb, in_loop, inside
-from client.python.hooked import ENGINES
+from client.python.hooked import ENGINES, note_class
 
 pytestmark = [pytest.mark.newest(also="oldest"), EXPECTED_IN_LOG]
 on_each_driver = pytest.mark.parametrize("driver, engine",
@@ -18,12 +19,9 @@ refused = functools.partial(pytest.raises, fencedb.Refused)
 @pytest.fixture(name="open_orm")
 def orm_with_sessions(place, stage, driver):
     """Yields an application with `Note`, the ORM's session `orm`, and Fence's `session`."""
-    from sqlalchemy import Column, Integer, orm
+    from sqlalchemy import orm
     from sqlalchemy.ext.asyncio import AsyncSession
-
-    class Note(orm.declarative_base()):
-        __tablename__ = "note"
-        n = Column(Integer, primary_key=True)
+    Note = note_class()
 
     @contextlib.asynccontextmanager
     async def open_orm():
@@ -155,6 +153,31 @@ async def test_a_parameter_that_asyncpg_rejects_does_not_abort(open_orm, stage):
         with pytest.raises(exc.DBAPIError, match="invalid input for query argument"):
             await db.execute(insert, {"n": "two"})
     stage.stored("1")
+
+
+@on_asyncpg
+@in_loop
+async def test_a_listener_and_its_task_have_the_owners_of_the_commit(open_orm, stage):
+    from sqlalchemy import event
+
+    async def write_later():
+        await ended.wait()
+        await app.execute("INSERT INTO note VALUES (3)")
+
+    tasks, ended = [], asyncio.Event()
+    async with open_orm() as app:
+        async with app.own():
+            event.listen(app.orm.sync_session, "after_commit",
+                         lambda _: tasks.append(asyncio.create_task(write_later())))
+            app.orm.add(app.Note(n=1))
+            await app.orm.commit()
+            app.orm.add(app.Note(n=2))
+        await app.orm.commit()
+        ended.set()
+        with refused(match="has ended"):
+            await tasks[0]
+        await tasks[1]
+    stage.stored("1 2 3")
 
 
 def test_an_unsupported_sqlalchemy_is_an_error_of_setup(monkeypatch):

@@ -12,6 +12,7 @@ from .application_drivers import Joined
 from .assertion import Assertion, CurrentAssertion
 from .block import Block, current_blocks
 from .control import Control, classify
+from .copies import is_in_foreign_block
 
 if TYPE_CHECKING:
     from .owner_calls import Ownership
@@ -45,7 +46,7 @@ class Guard:
     def is_needed(self) -> bool:
         """Otherwise a call goes straight to the driver."""
         return self.has_owned_transaction() or bool(self.calls or self.blocks()
-                                                    or self.lacks_owner())
+                                                    or self.lacks_owner() or is_in_foreign_block())
 
     def classify(self, query: Any) -> Control:
         return classify(query, self.db)

@@ -8,11 +8,12 @@ from typing import Any, Callable, Iterable
 from .._connection import statements as sql
 from .._connection.postgresql import BROKEN, IDLE, INERROR, INTRANS
 from .._connection.transient_errors import driver_error, is_disconnect, is_of_database, sqlstate
-from .._errors import ConnectionLost, FenceError, Refused
+from .._errors import ConnectionLost, FenceError, Refused, SetupError
 from .._runtime import Result, finish
 from .application_drivers import OUTSIDE
 from .assertion import Assertion
 from .control import Kind
+from .copies import IMPORTED_TWICE, is_in_foreign_block
 from .guard import Guard
 from .of_owner import IGNORED, doubted
 from .owner_calls import Ownership
@@ -102,6 +103,8 @@ class GuardedCall:
 
     async def before_statement(self) -> None:
         guard, kind = self.guard, self.kind
+        if is_in_foreign_block():
+            raise SetupError(IMPORTED_TWICE)
         if kind is Kind.STATEMENT and guard.lacks_owner():
             raise Refused(NO_OWNER)
         if self.unasserted():

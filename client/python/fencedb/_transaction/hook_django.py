@@ -6,17 +6,19 @@ from __future__ import annotations
 
 import inspect
 import sys
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import contextmanager, nullcontext
 from functools import lru_cache, partial, wraps
 from importlib import import_module
 from typing import Any, Callable, Iterator
 
 from .._connection import statements as sql
-from .._current import carry, scopes, unfenced
+from .._current import also_within, scopes, unfenced
 from .._errors import FenceError, SetupError
 from .._lease.session_state import all_sessions
 from .._runtime import finish
+from .block import Block
 from .control import COMMIT, ROLLBACK, STATEMENT
+from .copies import reserve
 from .guard import Guard, require_names
 from .guarded_call import GuardedCall, guarded
 
@@ -129,25 +131,34 @@ def roll_back(wrapper: Any, own: Own) -> None:
         raise import_module("django.db").OperationalError(str(loss)) from loss
 
 
-class Nameless:
-    """Carries a callback such as a partial. Django logs its text if it fails. To take that text
-    earlier would evaluate a QuerySet among its arguments."""
+class Callback:
+    """A callback of on_commit. It runs in the scopes in which it was registered, except for the
+    blocks that its transaction has outlasted, whose keys the commit has released."""
 
-    def __init__(self, callback: Own) -> None:
-        self.callback, self.carried = callback, carry(callback)
+    def __init__(self, function: Own) -> None:
+        self.__wrapped__, self._scopes = function, scopes.get()
+        self._open = [one for one in self._scopes if isinstance(one, Block) and not one.ended]
 
     def __call__(self) -> Any:
-        return self.carried()
+        # A lost owner stays refused, and so does a task or a thread that has outlived its block.
+        outlasted = [one for one in self._open
+                     if one.ended and not one.ownership.lease.lost and one not in scopes.get()]
+        with also_within(tuple(one for one in self._scopes if one not in outlasted)):
+            return self.__wrapped__()
 
     def __getattr__(self, name: str) -> Any:
-        return str(self.callback) if name == "__qualname__" else self.__getattribute__(name)
+        """Django logs the name of a callback that fails, and a partial has only its text. To take
+        that text earlier would evaluate a QuerySet among its arguments."""
+        function = self.__getattribute__("__wrapped__")
+        if name == "__qualname__" and not hasattr(function, name):
+            return str(function)
+        return getattr(function, name)
 
 
 def on_commit(wrapper: Any, own: Own, func: Any, *rest: Any, **options: Any) -> None:
     """A TestCase runs its callbacks late, even those that would otherwise run inside the block."""
-    if scopes.get() and not is_in_test_case(wrapper):
-        with suppress(TypeError):  # Django has its own error
-            func = carry(func) if hasattr(func, "__qualname__") else Nameless(func)
+    if scopes.get() and callable(func) and not is_in_test_case(wrapper):
+        func = Callback(func)
     own(func, *rest, **options)
 
 
@@ -195,6 +206,7 @@ def hook(connection: Any, require_owner: bool) -> None:
     require_names(version, wrapper.creation, "destroy_test_db")
     require_names(version, db.backends.utils.CursorWrapper, "_execute", "_executemany")
     require_names(version, db.transaction.atomic(), "_from_testcase")
+    reserve(type(wrapper))
     for name, way in REPLACED.items():
         replace(type(wrapper), name, way, lambda one: str(one.alias))
     replace(type(wrapper.creation), "destroy_test_db", destroy_test_db,

@@ -17,6 +17,7 @@ from .._errors import FenceError, SetupError
 from . import unflushed
 from .application_drivers import Joined
 from .control import COMMIT, ROLLBACK, Control, Kind
+from .copies import reserve
 from .guard import Guard, require_names
 from .guarded_call import guarded
 
@@ -186,6 +187,7 @@ def hook(engine: Any, require_owner: bool) -> None:
     dialect = engine.dialect
     if not (found := getattr(dialect, unflushed.HOOK, None)):
         require_support(dialect)
+        reserve(dialect)
         watch_sessions()
         setattr(dialect, unflushed.HOOK, found := Hook(dialect))
         import_module("sqlalchemy.event").listen(dialect, "handle_error", found.handle_error)

@@ -12,10 +12,12 @@ from importlib import import_module
 from typing import Any, ContextManager
 
 from .._current import only_within, scopes
+from .._errors import SetupError
 from .._runtime import running_loop
 from .block import Block, current_blocks
+from .copies import IMPORTED_TWICE, THIS_COPY, is_in_foreign_block
 
-HOOK = "_fence_hook"  # the attribute of a hooked dialect
+HOOK = f"_fence_hook_{THIS_COPY}"  # the attribute of a hooked dialect
 # For each Session, the state of each changed object, and the blocks in which it was changed.
 changes: weakref.WeakKeyDictionary[Any, weakref.WeakKeyDictionary[Any, set[Block]]] = (
     weakref.WeakKeyDictionary())
@@ -27,9 +29,11 @@ def worker() -> object:
 
 def note_change(state: Any, session: Any = None) -> None:
     """Call before an object is modified, or is added to or deleted in `session`."""
-    blocks = current_blocks()
-    if not (blocks or changes) or (session := session or state.session) is None:
+    blocks, is_foreign = current_blocks(), is_in_foreign_block()
+    if not (blocks or changes or is_foreign) or (session := session or state.session) is None:
         return
+    if is_foreign and hooked_dialect(session, state):
+        raise SetupError(IMPORTED_TWICE)
     if state in changes.get(session, ()) and not is_pending(state, session, None):
         del changes[session][state]  # it was refreshed or expunged since
     if blocks:

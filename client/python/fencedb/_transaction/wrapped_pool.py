@@ -5,6 +5,7 @@ from contextlib import asynccontextmanager, contextmanager
 from typing import Any, AsyncIterator, Callable, Iterator
 
 from .._connection.connection import GUARD, is_a
+from .copies import reserve
 from .hook_psycopg import AsyncGuard, PsycopgGuard, SyncGuard
 from .owner_calls import Ownership
 
@@ -99,6 +100,7 @@ def wrap(owner: Ownership, pool: Any) -> Any:
 def hook(pool: Any, require_owner: bool) -> None:
     if type(pool) is Wrapped:
         raise TypeError("this pool is wrapped for one owner; give follow_owner the original")
+    reserve(pool)
     if not hasattr(pool, "_fence_lender"):
         lend_through(pool, pool, None)
     pool._fence_lender.require_owner |= require_owner
