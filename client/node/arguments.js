@@ -167,6 +167,7 @@ function optionsAndWork([first, second], needsWork = false) {
   if (typeof work !== 'function' && (needsWork || work !== undefined)) {
     throw new TypeError('the last argument must be a function');
   }
+  notGenerator(work);
   return [given, work];
 }
 

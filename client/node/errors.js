@@ -24,6 +24,11 @@ class UnknownOutcome extends FenceError {}
 /** Internal: a cancelled wait for the standbys, which is handled like a lost reply. */
 class Unconfirmed extends ConnectionLost {}
 
+// A minifier renames classes, but not an object's keys.
+for (const [value, type] of Object.entries({
+  Conflict, ConnectionLost, Contended, FenceError, Refused, SetupError, Unconfirmed, UnknownOutcome,
+})) Object.defineProperty(type, 'name', { value });
+
 /** @type {Record<string, typeof FenceError>} */
 const TYPES = {
   ZF001: Refused, ZF002: Refused, ZF003: Refused, ZF004: Refused, ZF007: Refused, ZF009: Refused,

@@ -2,13 +2,20 @@
 // What ships in the package: the SQLite extension, and the SQL edition for PostgreSQL.
 const { existsSync, readFileSync } = require('node:fs');
 const { join } = require('node:path');
+const { files } = require('./copies');
 const { SetupError } = require('./errors');
 
 const SUFFIX = { darwin: '.dylib', win32: '.dll' }[String(process.platform)] ?? '.so';
 
+// The first copy acts for all, but has no files if it is bundled. An ES module has no __dirname.
+if (typeof __dirname === 'string') {
+  files.set(__dirname,
+    { script: join(__dirname, '../../fence.sql'), prebuilt: join(__dirname, 'prebuilt') });
+}
+
 function sqlEdition() {
-  const path = join(__dirname, '../../fence.sql');
-  if (!existsSync(path)) {
+  const path = [...files.values()].find(({ script }) => existsSync(script))?.script;
+  if (!path) {
     throw new SetupError('fencedb was installed without the SQL edition; reinstall fencedb');
   }
   return readFileSync(path, 'utf8');
@@ -27,7 +34,7 @@ let library;
 
 // An installation from source compiles the library into this folder.
 function loadablePath() {
-  library ??= [__dirname, join(__dirname, 'prebuilt', platform())]
+  library ??= [...files].flatMap(([folder, { prebuilt }]) => [folder, join(prebuilt, platform())])
     .map((folder) => join(folder, `fence${SUFFIX}`)).find((path) => existsSync(path));
   if (!library) {
     throw new SetupError(`fencedb was installed without its SQLite extension for ${platform()};`

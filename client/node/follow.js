@@ -17,6 +17,10 @@ function followOwner(target, options) {
     throw new SetupError('followOwner takes a pg.Pool, a pg.Client or the module pg, not'
       + ` ${target?.constructor?.name ?? target}; with another driver, use owner.assertOn`);
   }
+  if (hook !== hookModule && !('connect' in target)) {
+    throw new SetupError('followOwner cannot change what is behind this proxy; give it the pool or'
+      + ' client itself');
+  }
   if (Drain.withoutBlock > 0) {
     throw new SetupError("a shard's work or an admission is already running, and would stay"
       + ' unfenced; call followOwner before session.join');

@@ -296,8 +296,9 @@ export interface FollowOptions {
  * a leader, a shard or a periodic job. A statement has the owners that were current at its call, at
  * its client's checkout, and at its BEGIN. Without any, nothing changes.
  *
- * It throws `SetupError` for another driver, pg before 8.21, or a client of a pool that is not
- * hooked. The first call does so too while a shard's work or an admission runs.
+ * It throws `SetupError` for another driver, pg before 8.21, a proxy that only forwards reads, or a
+ * client of a pool that is not hooked. The first call does so too while a shard's work or an
+ * admission runs.
  * @param target A `pg.Pool`, a `pg.Client`, or the module `pg`.
  * @param options Whether a statement needs an owner.
  */

@@ -1,5 +1,6 @@
 'use strict';
 // Fence for Node. index.d.ts documents the API.
+const { actAsFirst } = require('./copies');
 const { unfenced } = require('./current');
 const { Conflict, ConnectionLost, Contended, FenceError, Refused, SetupError, UnknownOutcome } =
   require('./errors');
@@ -17,3 +18,4 @@ module.exports = {
   UnknownOutcome, currentOwner, followOwner, lead, load, loadablePath, prismaExtension, shardOf,
   sqlEdition, unfenced,
 };
+actAsFirst(module.exports);

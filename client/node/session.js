@@ -74,14 +74,12 @@ class Session {
   /** @param {string} namespace @param {Key} key @param {unknown} [given] */
   leader(namespace, key, given) {
     const [, work] = check.optionsAndWork([undefined, given]);
-    check.notGenerator(work);
     return new Leader(this.#state, namesOfHandle(namespace, key), work);
   }
 
   /** @type {(namespace: string, key: Key, period: Duration, ...rest: any[]) => any} */
   every(namespace, key, period, ...rest) {
     const [options, work] = check.optionsAndWork(rest, true);
-    check.notGenerator(work);
     return every(this.#state, namesOfHandle(namespace, key),
       { ...check.options(options, 'maxHold'), period: check.period(period), work });
   }
@@ -89,7 +87,6 @@ class Session {
   /** @type {(namespace: string, shards: number, ...rest: any[]) => Promise<Fleet>} */
   async join(namespace, shards, ...rest) {
     const [options, work] = check.optionsAndWork(rest);
-    check.notGenerator(work);
     return new Fleet(await Member.join(this.#roster(namespace, shards),
       { ...check.options(options, 'drain', 'warmup'), work, Shard }));
   }

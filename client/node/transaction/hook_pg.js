@@ -182,7 +182,7 @@ class HookedClient {
 /** @param {any} Client */
 function requireSupport(Client) {
   const { getTransactionStatus, getStartupConf } = Client?.prototype ?? {};
-  if (getTransactionStatus && getStartupConf && Client.Query) return;  // pg-native lacks the second
+  if (getTransactionStatus && getStartupConf) return;  // pg-native lacks the second
   throw new SetupError('followOwner needs pg 8.21 or later, without pg-native; upgrade pg, or use'
     + ' owner.assertOn');
 }
@@ -205,6 +205,13 @@ function hookPool(pool, { requireOwner }) {
   if (pools.has(pool)) return pool;
   pools.set(pool, settings);
 
+  // The application may have taken a client, or a bound `connect`, before this call. Only a hooked
+  // checkout applies requireOwner, which would refuse the pool's own `verify`.
+  const adopt = (/** @type {any} */ client) =>
+    clients.get(client) ?? new HookedClient(client, { pool });
+  pool._clients?.forEach(adopt);
+  pool.on('acquire', adopt);
+
   /** @param {(error: unknown, client?: any, release?: Function) => void} borrower */
   function checkOut(borrower) {
     const probe = clientForProbe(), { blocks } = currentBlocks(), askedAt = Block.clock;
@@ -217,7 +224,7 @@ function hookPool(pool, { requireOwner }) {
         for (const { transactions } of blocks) transactions.steps?.attempt();
         return borrower(error, undefined, ignore);
       }
-      const hooked = clients.get(client) ?? new HookedClient(client, settings);
+      const hooked = adopt(client);
       hooked.settings = settings;
       hooked.lend(blocks, askedAt, () => borrower(undefined, client, client.release));
     });

@@ -94,9 +94,12 @@ function prismaExtension(client) {
   return extend(client, {});
 }
 
-/** Prisma's adapter shows only in the name of its listener. @param {EventEmitter} [pool] */
+/** Prisma's adapter shows only in its listener, of whose source a minifier keeps these words. */
+const LISTENER = /Error from idle pool client[^]*onPoolError/;
+
+/** @param {EventEmitter} [pool] */
 function requireExtension(pool) {
-  if (!isExtended && pool?.listeners('error').some(({ name }) => name === 'onIdleClientError')) {
+  if (!isExtended && pool?.listeners('error').some((one) => LISTENER.test(`${one}`))) {
     throw new SetupError(`Prisma would mix the calls of different owners; write ${USAGE}`);
   }
 }

@@ -32,6 +32,9 @@ const mayWrap = (db) => !db.isTransaction && (typeof db === 'function' || unwrap
 const stillOpen = (trx) =>
   trx.isCompleted() && trx.parentTransaction ? stillOpen(trx.parentTransaction) : trx;
 
+/** A minifier renames Kysely's PostgresConnection, but keeps this message in its source. */
+const KYSELY_ON_PG = /is not present in your postgres dialect config/;
+
 /** @type {(trx: any, sql: string, values: unknown[], sqlite: boolean) => Promise<any>} */
 function runOnKysely(trx, sql, values, sqlite) {
   const query = { sql: sqlite ? sql : numbered(sql), parameters: values, queryId: {},
@@ -39,7 +42,7 @@ function runOnKysely(trx, sql, values, sqlite) {
   // Only its connection shows whether the driver is pg. A transaction lends that to one caller
   // after another, and awaiting it here would let the application's next statement go first.
   trx.getExecutor?.().provideConnection?.(async (/** @type {object} */ { constructor }) => {
-    if (constructor.name === 'PostgresConnection') query.parameters = withSecret(values, WRITER);
+    if (KYSELY_ON_PG.test(`${constructor}`)) query.parameters = withSecret(values, WRITER);
   }).catch(ignore);
   return trx.executeQuery(query);
 }

@@ -97,7 +97,7 @@ class PlainQuery {
   intercept(instead, query = this.config) { Object.assign(calls.get(query) ?? {}, { instead }); }
 }
 
-/** An instance of pg.Query. */
+/** An instance of pg.Query, from any copy of pg. */
 class EventedQuery extends PlainQuery {
   send = () => new Promise((resolve, reject) => {
     this.intercept({ handleReadyForQuery: resolve, handleError: (_, error) => reject(error) });
@@ -167,7 +167,7 @@ class StreamedQuery extends PlainQuery {
 /** @type {(guard: import('./guard').Guard, words: any[]) => PlainQuery} */
 function queryFor(guard, words) {
   if (typeof words[0].submit !== 'function') return new PlainQuery(guard, words);
-  const isPlain = words[0] instanceof guard.client.constructor.Query;
+  const isPlain = typeof words[0].requiresPreparation === 'function';
   return new (isPlain ? EventedQuery : StreamedQuery)(guard, words);
 }
 

@@ -155,3 +155,50 @@ test("a borrower's listener hears of a break that is no loss", async (t) => {
   });
   await stored(2);
 });
+
+/** Each takes something from a pool, and returns a function that writes with it once. */
+const TAKEN_EARLY = {
+  async 'a client'(pool) {
+    const client = await pool.connect();
+    return (text) => client.query(text).finally(() => client.release());
+  },
+  'a bound connect'(pool) {
+    const connect = pool.connect.bind(pool);
+    return (text) => connect().then((client) => client.query(text).finally(() => client.release()));
+  },
+  'a bound query': (pool) => pool.query.bind(pool),
+};
+
+for (const [name, take] of Object.entries(TAKEN_EARLY)) {
+  test(`${name} that was taken from a pool before followOwner is fenced`, async (t) => {
+    const pool = new pg.Pool(), first = await take(pool), second = await take(pool);
+    t.after(() => pool.end());
+    followOwner(pool);
+    await assert.rejects(own(t, async (owner) => {
+      await first(insert(1));
+      await takeOver(owner);
+      await second(insert(2));
+    }), Refused);
+    await stored(1);
+  });
+}
+
+test("requireOwner spares the pool's own check of a new client", async (t) => {
+  const verify = (client, done) => client.query('SELECT 1', done);
+  const pool = followOwner(new pg.Pool({ verify }), { requireOwner: true });
+  t.after(() => pool.end());
+  await own(t, () => pool.query(insert(1)));
+  await assert.rejects(pool.query(insert(2)), /no owner is current/);
+});
+
+test('a proxy that would not pass the hook on to its pool is refused', () => {
+  const pool = new pg.Pool(), lazy = new Proxy({}, { get: (_, name) => pool[name] });
+  assert.throws(() => followOwner(lazy), /SetupError: .* proxy/);
+});
+
+test('a generator, whose code would run after its block, is refused as work', async (t) => {
+  const keys = session(t), key = newKey(), work = async function* () {};
+  await assert.rejects(keys.acquire('app', key, work), /TypeError: .* not a generator/);
+  await assert.rejects(keys.once('app', key, 1, work), /TypeError: .* not a generator/);
+  assert.equal(await keys.once('app', key, 1, () => 'ran'), 'ran');
+});
