@@ -5,6 +5,9 @@ from pg.lives import past_guards
 from pg.locks import Lock, outcome
 from scene import owner, wait_until
 
+# The mutant without cache_lineage could not adopt a copy of the template.
+NEW_INSTALLATION = True
+
 
 def rewrite(scene, table):
     scene.observer.execute(f"VACUUM FULL fence_internal.{table}")
