@@ -8,7 +8,8 @@ import (
 )
 
 // Assert lets tx write the key's protected rows, and makes its Commit fail if the key has been
-// taken over by then. The error is ErrRefused if the key is lost already.
+// taken over by then. The error is ErrRefused if the key is lost already. Call it before any
+// savepoint, because a rollback to an earlier one undoes it.
 func (o *Owner) Assert(ctx context.Context, tx *sql.Tx) error {
 	ctx, cancel := o.pastStop(ctx)
 	defer cancel()

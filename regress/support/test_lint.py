@@ -90,7 +90,7 @@ def test_make_help_fits_one_screen():
 @pytest.mark.parametrize("path", ["package.json", "client/python/fencedb/__init__.py",
                                   "pg_ext/fence.control", "docs/guide/spring.md",
                                   "client/java/pom.xml", "client/java/core/pom.xml",
-                                  "client/java/spring-boot/pom.xml"])
+                                  "client/java/spring-boot/pom.xml", "client/node/copies.js"])
 def test_every_copy_of_the_version_is_that_of_the_makefile(path):
     text = (TOP / path).read_text()
     copies = (re.findall(r"<artifactId>fence-.*\s*<version>(\d.*)<", text)
