@@ -7,6 +7,7 @@ import fencedb.spring.FenceLockProvider;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.concurrent.CompletableFuture;
+import java.util.stream.Stream;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.LockProvider;
 import net.javacrumbs.shedlock.core.SimpleLock;
@@ -78,6 +79,28 @@ final class ShedLockCases extends Cases {
     assertThat(held.extend(LONG, Duration.ZERO)).isEmpty();
     assertCausedByRefusal(held::unlock);
     former.lock(lock()).orElseThrow().unlock();
+  }
+
+  @Case
+  void aThreadDoesNotGetALockThatItHolds() {
+    LockProvider locks = shop.getBean(LockProvider.class);
+    SimpleLock held = locks.lock(lock()).orElseThrow().extend(LONG, Duration.ZERO).orElseThrow();
+    var again = Stream.of(locks, both).flatMap(one -> one.lock(lock()).stream()).toList();
+    again.forEach(SimpleLock::unlock);
+    CompletableFuture.runAsync(held::unlock).join();
+    assertThat(again).isEmpty();
+    waitForRelease();
+    both.lock(lock()).orElseThrow().unlock();
+  }
+
+  @Case
+  void aTaskMayBeNestedOrRepeatedInOneTransaction() {
+    inTransaction(
+        () -> {
+          billing.locked(() -> billing.locked(() -> save("nested")));
+          billing.locked(() -> save("repeated"));
+        });
+    assertThat(Admin.stored()).containsExactly("nested", "repeated");
   }
 
   @Case

@@ -5,8 +5,10 @@ import fencedb.FenceException.Contended;
 import fencedb.Key;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
+import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.LockProvider;
 import net.javacrumbs.shedlock.core.SimpleLock;
@@ -23,6 +25,12 @@ import org.jspecify.annotations.Nullable;
  */
 public final class FenceLockProvider implements LockProvider {
   private static final System.Logger LOG = System.getLogger("fencedb");
+
+  private record Name(Fence fence, String lock) {}
+
+  // A key lets its own thread enter again, but a lock must not. Any thread may unlock.
+  private static final ThreadLocal<Map<Name, Key.Entry>> OF_THREAD =
+      ThreadLocal.withInitial(ConcurrentHashMap::new);
 
   private final Fence fence;
   private final @Nullable LockProvider former;
@@ -54,13 +62,19 @@ public final class FenceLockProvider implements LockProvider {
    * if the task was refused.
    *
    * @param configuration the lock's name and durations
-   * @return empty if the lock is busy or was taken too recently, or, with a warning, during the
-   *     wait after a failover
+   * @return empty if the lock is held, even by this thread, or was taken too recently, or, with a
+   *     warning, during the wait after a failover
    * @throws fencedb.FenceException if the database fails
    * @throws IllegalStateException if the caller's transaction is not on Fence's DataSource
    */
   @Override
   public Optional<SimpleLock> lock(LockConfiguration configuration) {
+    var name = new Name(fence, configuration.getName());
+    Map<Name, Key.Entry> held = OF_THREAD.get();
+    Key.Entry earlier = held.get(name);
+    if (earlier != null && earlier.owner().loss().isEmpty()) {
+      return Optional.empty();
+    }
     // The former lock comes first, because taking the key marks the run.
     SimpleLock formerLock =
         former == null ? null : Fence.unfenced(() -> former.lock(configuration)).orElse(null);
@@ -75,7 +89,8 @@ public final class FenceLockProvider implements LockProvider {
         unlockFormer(formerLock);
       }
     }
-    Optional<SimpleLock> lock = entry.map(entered -> new Held(entered, formerLock));
+    entry.ifPresent(entered -> held.put(name, entered));
+    Optional<SimpleLock> lock = entry.map(entered -> new Held(entered, formerLock, held));
     if (lock.isPresent()) {
       try {
         CallersTransaction.enlist();
@@ -106,12 +121,14 @@ public final class FenceLockProvider implements LockProvider {
     }
   }
 
-  private record Held(Key.Entry entry, @Nullable SimpleLock former) implements SimpleLock {
+  private record Held(Key.Entry entry, @Nullable SimpleLock former, Map<Name, Key.Entry> ofThread)
+      implements SimpleLock {
     @Override
     public void unlock() {
       try {
         entry.close();
       } finally {
+        ofThread.values().remove(entry);
         unlockFormer(former);
       }
     }
@@ -124,7 +141,8 @@ public final class FenceLockProvider implements LockProvider {
       entry.owner().progress();
       return former == null
           ? Optional.of(this)
-          : Fence.unfenced(() -> former.extend(atMost, atLeast)).map(next -> new Held(entry, next));
+          : Fence.unfenced(() -> former.extend(atMost, atLeast))
+              .map(next -> new Held(entry, next, ofThread));
     }
   }
 }
