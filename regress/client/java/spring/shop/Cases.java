@@ -11,6 +11,7 @@ import fencedb.Fence;
 import fencedb.FenceException.Refused;
 import fencedb.spring.FenceAutoConfiguration;
 import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
 import java.io.PrintWriter;
 import java.io.StringWriter;
 import java.lang.annotation.Retention;
@@ -38,6 +39,8 @@ import org.springframework.context.annotation.AnnotationConfigApplicationContext
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
+import org.springframework.orm.jpa.EntityManagerHolder;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
 
 /** Runs every case, and writes its outcome to a file of its name. Also has what cases share. */
@@ -61,6 +64,8 @@ abstract class Cases {
           List.of(
               new AnnotationCases(),
               new TransactionCases(),
+              new EntityCases(),
+              new EscapeCases(),
               new AsyncCases(),
               new ShedLockCases(),
               new CheckCases(),
@@ -123,6 +128,17 @@ abstract class Cases {
 
   static void inTransaction(Runnable body) {
     shop.getBean(TransactionTemplate.class).executeWithoutResult(status -> body.run());
+  }
+
+  /** Open-in-view binds an EntityManager like this, which keeps its connection between blocks. */
+  static void inView(Runnable request) {
+    var factory = shop.getBean(EntityManagerFactory.class);
+    try (EntityManager entities = factory.createEntityManager()) {
+      TransactionSynchronizationManager.bindResource(factory, new EntityManagerHolder(entities));
+      request.run();
+    } finally {
+      TransactionSynchronizationManager.unbindResource(factory);
+    }
   }
 
   /** An owner's write is stored, a deposed owner's is refused, and the next owner's is stored. */
@@ -198,6 +214,10 @@ abstract class Cases {
       logger.detachAppender(events);
     }
     return events.list.stream().map(ILoggingEvent::getFormattedMessage).toList();
+  }
+
+  static List<String> warningsOf(String part, Runnable action) {
+    return warningsOf(action).stream().filter(line -> line.contains(part)).toList();
   }
 
   static DataSource unpooled() {

@@ -13,9 +13,9 @@ import java.util.concurrent.CompletionStage;
 import java.util.concurrent.Flow;
 import java.util.function.BiConsumer;
 import java.util.stream.Stream;
-import org.springframework.beans.BeanUtils;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.context.annotation.AnnotationConfigApplicationContext;
 import org.springframework.context.annotation.Import;
 import org.springframework.context.annotation.Lazy;
 import org.springframework.core.Ordered;
@@ -293,10 +293,12 @@ final class CheckCases extends Cases {
             return super.loadClass(name);
           }
         };
-    var constructor =
-        withoutAsm.loadClass("fencedb.spring.BeanChecks").getDeclaredConstructors()[0];
-    var checks = (BeanPostProcessor) BeanUtils.instantiateClass(constructor, shop);
-    assertThat(warningsOf(() -> checks.postProcessBeforeInitialization(new CallsThis(), "bean")))
-        .anyMatch(line -> line.contains("cannot check"));
+    Class<?> checks = withoutAsm.loadClass("fencedb.spring.BeanChecks");
+    try (var context = new AnnotationConfigApplicationContext()) {
+      context.registerBean(checks, context);
+      context.refresh();
+      assertThat(warningsOf(() -> context.getBeanFactory().createBean(CallsThis.class)))
+          .anyMatch(line -> line.contains("cannot check"));
+    }
   }
 }

@@ -76,7 +76,7 @@ final class SetupCases extends Cases {
   }
 
   @Case
-  void oneOfSeveralDataSourcesMustBeNamed() {
+  void oneOfSeveralDataSourcesMustBeNamed() throws SQLException {
     String message = "fence.data-source must name one of the beans [source1, source2]";
     assertStartFails("needs a DataSource");
     assertStartFails(message, pool(), pool());
@@ -84,6 +84,8 @@ final class SetupCases extends Cases {
     DataSource other = unpooled();
     try (var context = start(other, pool(), Shop.Billing.class, "fence.data-source=source2")) {
       assertThat(context.getBean("source1")).isSameAs(other);
+      assertThat(Fence.isFollowing(other)).isFalse();
+      assertThat(Fence.isFollowing(context.getBean("source2", DataSource.class))).isTrue();
       assertFenced(context, "source2");
     }
   }

@@ -6,13 +6,11 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import fencedb.FenceException;
 import fencedb.FenceException.Refused;
 import jakarta.persistence.EntityManager;
-import jakarta.persistence.EntityManagerFactory;
 import java.util.List;
 import java.util.stream.Stream;
 import org.jooq.DSLContext;
 import org.jooq.impl.DSL;
 import org.springframework.jdbc.core.JdbcTemplate;
-import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
@@ -167,9 +165,9 @@ final class TransactionCases extends Cases {
               .map(
                   call -> {
                     waitForRelease();
-                    return warningsOf(call).stream().filter(line -> line.contains("stale")).count();
+                    return warningsOf("stale", call).size();
                   });
-      assertThat(counts).containsExactly(0L, 1L, 0L);
+      assertThat(counts).containsExactly(0, 1, 0);
     }
   }
 
@@ -182,18 +180,14 @@ final class TransactionCases extends Cases {
     assertThat(Admin.stored()).containsExactly("a", "b");
   }
 
-  /** Open-in-view binds an EntityManager like this, which keeps its connection between blocks. */
   @Case
   void anEntityManagerFromBeforeTheBlockIsFenced() {
-    var factory = shop.getBean(EntityManagerFactory.class);
-    try (EntityManager entities = factory.createEntityManager()) {
-      TransactionSynchronizationManager.bindResource(factory, new EntityManagerHolder(entities));
-      invoices.count();
-      assertFenced(billing::transact, this::save);
-      save("outside");
-    } finally {
-      TransactionSynchronizationManager.unbindResource(factory);
-    }
+    inView(
+        () -> {
+          invoices.count();
+          assertFenced(billing::transact, this::save);
+          save("outside");
+        });
     assertThat(Admin.stored()).containsExactly("first", "next", "outside");
   }
 }

@@ -17,6 +17,13 @@ final class V1__Install extends BaseJavaMigration {
       statement.execute("CREATE TABLE login (name text)");
       statement.execute("CREATE TABLE invoice (name text PRIMARY KEY)");
       statement.execute(
+          """
+          CREATE TABLE cart (id int, total int, city text, best_id int);
+          CREATE TABLE item (id int, cart_id int);
+          CREATE TABLE item_stops (item_id int, city text);
+          CREATE TABLE coupon (id int, version int, uses int, cart_id int)
+          """);
+      statement.execute(
           "CREATE TABLE shedlock (name text PRIMARY KEY, lock_until timestamp, locked_at timestamp,"
               + " locked_by text)");
     }

@@ -5,6 +5,7 @@ import java.net.UnknownHostException;
 import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.sql.Wrapper;
 import java.time.Duration;
 import java.util.HashSet;
 import java.util.List;
@@ -141,6 +142,17 @@ public final class Fence implements AutoCloseable {
   }
 
   /**
+   * Tells whether a data source or a connection follows the current owner. It asserts nothing.
+   *
+   * @param wrapper the data source or the connection
+   * @return whether it comes from {@link #followOwner}, or wraps one that does
+   * @throws SQLException if its {@code isWrapperFor} fails
+   */
+  public static boolean isFollowing(Wrapper wrapper) throws SQLException {
+    return wrapper.isWrapperFor(Guard.class);
+  }
+
+  /**
    * Asserts the current owners in a transaction at once, for an ORM that may flush the block's
    * changes after its end. The transaction then keeps their keys, and a job stays due if it rolls
    * back. In autocommit or outside a block, this does nothing.
@@ -150,7 +162,7 @@ public final class Fence implements AutoCloseable {
    * @throws SQLException if the assertion is refused or fails
    */
   public static boolean enlist(Connection connection) throws SQLException {
-    if (!connection.isWrapperFor(Guard.class)) {
+    if (!isFollowing(connection)) {
       return false;
     }
     connection.unwrap(Guard.class).enlist();

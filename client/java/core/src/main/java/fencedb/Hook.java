@@ -192,7 +192,7 @@ final class Hook implements InvocationHandler {
   private @Nullable Object unwrap(boolean wantsObject, Object type, Guard.Call call)
       throws SQLException {
     Object own = guard == null ? proxy : guard;
-    if (type == (guard == null ? DataSource.class : Guard.class)) {
+    if (type == Guard.class || (guard == null && type == DataSource.class)) {
       if (!wantsObject) {
         return true;
       }

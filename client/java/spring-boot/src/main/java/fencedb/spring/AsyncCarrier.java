@@ -16,7 +16,9 @@ import org.springframework.aop.support.AopUtils;
 import org.springframework.aop.support.DefaultPointcutAdvisor;
 import org.springframework.aop.support.Pointcuts;
 import org.springframework.aop.support.StaticMethodMatcherPointcut;
+import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.beans.factory.config.SingletonBeanRegistry;
 import org.springframework.core.annotation.AnnotatedElementUtils;
 import org.springframework.scheduling.annotation.AsyncAnnotationAdvisor;
 import org.springframework.transaction.event.TransactionPhase;
@@ -29,7 +31,8 @@ import org.springframework.transaction.event.TransactionalEventListener;
  *
  * <p>This post-processor has no order, so it runs after the one that adds Spring's advisor.
  */
-final class AsyncCarrier implements BeanPostProcessor, AopInfrastructureBean {
+final class AsyncCarrier
+    implements BeanPostProcessor, SmartInitializingSingleton, AopInfrastructureBean {
   private static final String ATTRIBUTE = AsyncCarrier.class.getName();
   private static final MethodInterceptor CAPTURE =
       call -> {
@@ -42,8 +45,27 @@ final class AsyncCarrier implements BeanPostProcessor, AopInfrastructureBean {
         return Objects.requireNonNull(handover).proceed(call);
       };
 
+  private final SingletonBeanRegistry beans;
+
+  AsyncCarrier(SingletonBeanRegistry beans) {
+    this.beans = beans;
+  }
+
   @Override
   public Object postProcessAfterInitialization(Object bean, String name) {
+    advise(bean);
+    return bean;
+  }
+
+  /** A bean that another post-processor needs can get Spring's advisor before this one exists. */
+  @Override
+  public void afterSingletonsInstantiated() {
+    for (String name : beans.getSingletonNames()) {
+      advise(beans.getSingleton(name));
+    }
+  }
+
+  private static void advise(@Nullable Object bean) {
     for (Object layer = bean;
         layer instanceof Advised proxy;
         layer = AopProxyUtils.getSingletonTarget(proxy)) {
@@ -56,7 +78,6 @@ final class AsyncCarrier implements BeanPostProcessor, AopInfrastructureBean {
         }
       }
     }
-    return bean;
   }
 
   /** A listener for a transaction's end is like a message's consumer: no block waits for it. */

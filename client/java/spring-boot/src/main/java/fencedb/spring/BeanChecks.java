@@ -9,6 +9,8 @@ import java.util.concurrent.ConcurrentHashMap;
 import org.springframework.aop.support.AopUtils;
 import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.beans.factory.support.BeanDefinitionRegistry;
+import org.springframework.beans.factory.support.BeanDefinitionRegistryPostProcessor;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.core.MethodIntrospector;
 import org.springframework.core.PriorityOrdered;
@@ -16,7 +18,8 @@ import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
 
 /** Fails the creation of a bean whose {@link Fenced} method is invalid or would run unfenced. */
-final class BeanChecks implements BeanPostProcessor, PriorityOrdered, SmartInitializingSingleton {
+final class BeanChecks
+    implements BeanDefinitionRegistryPostProcessor, PriorityOrdered, SmartInitializingSingleton {
   private final ConfigurableApplicationContext context;
   private final Map<Class<?>, Set<Method>> checked = new ConcurrentHashMap<>();
   private final Map<String, Method> needProxies = new ConcurrentHashMap<>();
@@ -30,12 +33,21 @@ final class BeanChecks implements BeanPostProcessor, PriorityOrdered, SmartIniti
     return HIGHEST_PRECEDENCE;
   }
 
+  /** As a bean, the post-processor would miss the beans that other post-processors need. */
   @Override
-  public Object postProcessBeforeInitialization(Object bean, String name) {
-    for (Method method : checked.computeIfAbsent(ClassUtils.getUserClass(bean), this::check)) {
-      needProxies.put(name, method);
+  public void postProcessBeanDefinitionRegistry(BeanDefinitionRegistry registry) {
+    context.getBeanFactory().addBeanPostProcessor(new Inspector());
+  }
+
+  private final class Inspector implements BeanPostProcessor {
+    @Override
+    public Object postProcessBeforeInitialization(Object bean, String name) {
+      for (Method method :
+          checked.computeIfAbsent(ClassUtils.getUserClass(bean), BeanChecks.this::check)) {
+        needProxies.put(name, method);
+      }
+      return bean;
     }
-    return bean;
   }
 
   @Override
@@ -46,7 +58,7 @@ final class BeanChecks implements BeanPostProcessor, PriorityOrdered, SmartIniti
           if (bean != null && !AopUtils.isAopProxy(bean)) {
             throw FencedMethod.unusable(
                 method,
-                "Spring has not proxied its bean; if a BeanPostProcessor needs it, inject it with"
+                "Spring has not proxied its bean; if a post-processor needs it, inject it with"
                     + " @Lazy");
           }
         });
@@ -58,6 +70,7 @@ final class BeanChecks implements BeanPostProcessor, PriorityOrdered, SmartIniti
             type, (ReflectionUtils.MethodFilter) FencedMethod::isFenced);
     for (Method method : fenced) {
       var unused = new FencedMethod(method, type, context.getEnvironment());
+      StaleEntities.warnOfParameters(method, type);
     }
     if (!fenced.isEmpty()) {
       checkCalls(type);

@@ -5,6 +5,7 @@ import javax.sql.DataSource;
 import org.springframework.aop.config.AopConfigUtils;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.beans.factory.config.BeanDefinition;
+import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.beans.factory.support.BeanDefinitionRegistry;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
@@ -50,7 +51,8 @@ public final class FenceAutoConfiguration {
     if (connector == null) {
       throw new IllegalStateException(
           "Fence can copy its connection settings only from HikariCP; define a Fence bean, such as"
-              + " new Fence(() -> DriverManager.getConnection(url))");
+              + " new Fence(() -> DriverManager.getConnection(url)); or, "
+              + DataSourceHook.ROUTING);
     }
     var properties = FenceProperties.of(environment);
     return new Fence(
@@ -63,7 +65,8 @@ public final class FenceAutoConfiguration {
   }
 
   @Bean
-  static DataSourceHook fenceDataSourceHook(ListableBeanFactory beans, Environment environment) {
+  static DataSourceHook fenceDataSourceHook(
+      ConfigurableListableBeanFactory beans, Environment environment) {
     FenceProperties.warnOfUnknown(environment);
     return new DataSourceHook(beans, FenceProperties.of(environment).dataSource());
   }
@@ -80,8 +83,8 @@ public final class FenceAutoConfiguration {
   }
 
   @Bean
-  static AsyncCarrier fenceAsyncCarrier() {
-    return new AsyncCarrier();
+  static AsyncCarrier fenceAsyncCarrier(ConfigurableListableBeanFactory beans) {
+    return new AsyncCarrier(beans);
   }
 
   @Configuration(proxyBeanMethods = false)

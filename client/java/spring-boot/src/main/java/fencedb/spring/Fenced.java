@@ -20,6 +20,9 @@ import java.lang.annotation.Target;
  * <p>A caller's open transaction is fenced too, and keeps the key until it ends. If it is not on
  * Fence's DataSource, the call throws {@link IllegalStateException}.
  *
+ * <p>Pass an entity's ID, and load the entity in the method. Entities that the caller has loaded
+ * under open-in-view are refreshed once the key is taken, or else a warning says why they are not.
+ *
  * <p>Creating the bean fails if the method is private, static, final, an initializer or called on
  * {@code this}, or if it returns a stream, a publisher, or a future without {@code @Async}.
  *
@@ -32,9 +35,9 @@ import java.lang.annotation.Target;
 public @interface Fenced {
   /**
    * The key. If it contains {@code #}, it is a SpEL expression over the method's parameters, such
-   * as {@code #order.id} or {@code 'user-' + #p0}. The call throws {@link IllegalArgumentException}
-   * if a variable is null, or if the result or a part joined by {@code +} is not a string, a
-   * number, a UUID, an enum or a date of {@code java.time}.
+   * as {@code #id} or {@code 'user-' + #p0}. The call throws {@link IllegalArgumentException} if a
+   * variable is null, or if the result or a part joined by {@code +} is not a string, a number, a
+   * UUID, an enum or a date of {@code java.time}.
    *
    * @return a text or an expression
    */

@@ -142,7 +142,7 @@ final class FencedMethod {
         owner -> {
           started.set(true);
           CallersTransaction.enlist();
-          staleEntities.check(key, owner);
+          staleEntities.refresh(key, owner);
           result.set(call.proceed());
         };
     try {

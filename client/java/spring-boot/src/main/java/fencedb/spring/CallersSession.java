@@ -1,0 +1,108 @@
+package fencedb.spring;
+
+import java.util.List;
+import java.util.Optional;
+import java.util.stream.Stream;
+import org.hibernate.Hibernate;
+import org.hibernate.collection.spi.PersistentCollection;
+import org.hibernate.engine.spi.CascadingActions;
+import org.hibernate.engine.spi.EntityEntry;
+import org.hibernate.engine.spi.SessionImplementor;
+import org.hibernate.persister.entity.EntityPersister;
+import org.hibernate.type.Type;
+import org.springframework.orm.jpa.EntityManagerHolder;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+
+/**
+ * A session of Hibernate that is open when a block begins, as under open-in-view. Its entities are
+ * refreshed in place, because clearing it would detach those that the caller still uses.
+ */
+final class CallersSession {
+  private static final int MAX_ENTITIES = 20; // Each costs two queries while the key is held.
+
+  private record Loaded(Object entity, EntityEntry entry) {
+    boolean isVersioned() {
+      return entry.getPersister().isVersioned();
+    }
+
+    boolean cascades() {
+      return Stream.of(entry.getPersister().getPropertyCascadeStyles())
+          .anyMatch(style -> style.doCascade(CascadingActions.REFRESH));
+    }
+  }
+
+  private final SessionImplementor session;
+  private final List<Loaded> all;
+  private final List<Loaded> stale;
+
+  private CallersSession(SessionImplementor session) {
+    this.session = session;
+    all =
+        Stream.of(session.getPersistenceContext().reentrantSafeEntityEntries())
+            .filter(one -> Hibernate.isInitialized(one.getKey()))
+            .map(one -> new Loaded(one.getKey(), one.getValue()))
+            .toList();
+    // A refresh would hide the conflict that a version is there to report.
+    stale = all.stream().filter(one -> !one.isVersioned()).toList();
+  }
+
+  /** Refreshes a resource of the thread if it is a session. Returns what has prevented that. */
+  static Optional<String> refresh(Object resource) {
+    return sessionOf(resource).flatMap(session -> new CallersSession(session).refreshIfSafe());
+  }
+
+  private static Optional<SessionImplementor> sessionOf(Object resource) {
+    try {
+      return resource instanceof EntityManagerHolder holder
+              && holder.getEntityManager().getDelegate() instanceof SessionImplementor session
+          ? Optional.of(session)
+          : Optional.empty();
+    } catch (IllegalStateException e) {
+      return Optional.empty(); // The session is closed or stateless.
+    }
+  }
+
+  private Optional<String> refreshIfSafe() {
+    if (stale.isEmpty()) {
+      return Optional.empty();
+    } else if (TransactionSynchronizationManager.isActualTransactionActive()
+        || session.isTransactionInProgress()) {
+      return Optional.of("the caller is in a transaction");
+    } else if (stale.size() > MAX_ENTITIES) {
+      return Optional.of("there are more than " + MAX_ENTITIES);
+    } else if (all.stream().anyMatch(this::isChanged) || session.isDirty()) {
+      return Optional.of("the session has unsaved changes");
+    } else if (stale.size() < all.size() && stale.stream().anyMatch(Loaded::cascades)) {
+      return Optional.of("that might cascade to an entity with a version");
+    } else if (stale.stream().anyMatch(this::isDeleted)) {
+      return Optional.of("the row of one has been deleted");
+    }
+    var replaced = new ReplacedValues(session.getFactory());
+    stale.forEach(one -> replaced.remember(one.entity, one.entry.getPersister()));
+    replaced.checkAtEachFlush(session);
+    stale.forEach(one -> session.refresh(one.entity));
+    return Optional.empty();
+  }
+
+  /** This comes before isDirty, which in Hibernate 6 persists children that may be incomplete. */
+  private boolean isChanged(Loaded one) {
+    Object[] loaded = one.entry.getLoadedState(); // It is null for a read-only entity.
+    EntityPersister persister = one.entry.getPersister();
+    Object[] values = persister.getValues(one.entity);
+    for (int i = 0; i < values.length; i++) {
+      Type type = persister.getPropertyTypes()[i];
+      // Hibernate compares associations by ID, so it would miss a new entity that has none yet.
+      boolean mayRefer = type.isAssociationType() || type.isComponentType();
+      if ((values[i] instanceof PersistentCollection<?> many && many.isDirty())
+          || (mayRefer && loaded != null && !type.isSame(loaded[i], values[i]))) {
+        return true;
+      }
+    }
+    return loaded != null && persister.findDirty(values, loaded, one.entity, session) != null;
+  }
+
+  /** A refresh that fails detaches the entity, and its parent might then insert it again. */
+  private boolean isDeleted(Loaded one) {
+    return one.entry.getPersister().getDatabaseSnapshot(one.entry.getId(), session) == null;
+  }
+}

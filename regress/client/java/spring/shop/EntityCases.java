@@ -1,0 +1,216 @@
+package shop;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import fencedb.spring.Fenced;
+import jakarta.persistence.EntityManager;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Phaser;
+import java.util.function.Consumer;
+import java.util.function.Function;
+import java.util.stream.Stream;
+import org.hibernate.LazyInitializationException;
+import org.springframework.dao.OptimisticLockingFailureException;
+import shop.Cart.Coupon;
+import shop.Cart.Item;
+
+/** Entities that were loaded before the key was taken. */
+final class EntityCases extends Cases {
+  private final EntityManager entities = shop.getBean(EntityManager.class);
+
+  static class Carts {
+    @Fenced(key = "cart", waitFor = "1m")
+    void run(Runnable body) {
+      inTransaction(body);
+    }
+  }
+
+  private Cart cart() {
+    return entities.find(Cart.class, 1);
+  }
+
+  private static String total() {
+    return Admin.ask("SELECT total FROM cart").get(0);
+  }
+
+  /** Runs a request on new rows and a new bean, and returns its warnings about entities. */
+  private static List<String> request(Consumer<Carts> controller) {
+    Admin.SQL.update(
+        """
+        DELETE FROM cart; INSERT INTO cart VALUES (1, 0, 'Oslo');
+        DELETE FROM item; INSERT INTO item VALUES (1, 1), (2, 1);
+        DELETE FROM item_stops; INSERT INTO item_stops VALUES (1, 'Bern'), (1, 'Graz');
+        DELETE FROM coupon; INSERT INTO coupon VALUES (1, 0, 0)
+        """);
+    try (var context = start(pool(), Carts.class)) {
+      return warningsOf(
+          "stale", () -> inView(() -> controller.accept(context.getBean(Carts.class))));
+    }
+  }
+
+  @Case
+  void openInViewStoresEveryIncrement() {
+    var allHaveRead = new Phaser(4);
+    Consumer<Carts> client =
+        carts -> {
+          for (int i = 0; i < 27; i++) {
+            inView(
+                () -> {
+                  cart();
+                  allHaveRead.arriveAndAwaitAdvance();
+                  carts.run(() -> cart().total++);
+                });
+          }
+        };
+    List<String> warnings =
+        request(
+            carts ->
+                Stream.generate(
+                        () ->
+                            CompletableFuture.runAsync(
+                                    () -> client.accept(carts), task -> new Thread(task).start())
+                                .whenComplete((result, error) -> allHaveRead.forceTermination()))
+                    .limit(4)
+                    .toList()
+                    .forEach(done -> assertThat(done).succeedsWithin(Duration.ofMinutes(5))));
+    assertThat(total()).isEqualTo("108");
+    assertThat(warnings).isEmpty();
+  }
+
+  @Case
+  void aRefreshedEntityStaysManagedAndHasCurrentCollections() {
+    Consumer<Carts> controller =
+        carts -> {
+          Cart cart = cart();
+          var before = cart.items;
+          Admin.SQL.update("INSERT INTO item VALUES (3, 1)");
+          carts.run(() -> assertThat(cart.items).hasSize(3));
+          assertThat(before).hasSize(2);
+          inTransaction(() -> cart.items.removeIf(item -> item.id == 2));
+        };
+    assertThat(request(controller)).isEmpty();
+    assertThat(Admin.ask("SELECT id FROM item")).containsOnly("1", "3");
+  }
+
+  @Case
+  void aChangeToAReplacedCollectionFails() {
+    assertChangeFails("Cart.items", cart -> cart.items, items -> items.add(new Item()));
+  }
+
+  @Case
+  void aChangeToAReplacedEmbeddedObjectFails() {
+    assertChangeFails("Cart.address", cart -> cart.address, address -> address.city = "Rome");
+    assertChangeFails(
+        "Item.stops",
+        cart -> entities.find(Item.class, 1).stops.iterator().next(),
+        stop -> stop.city = "Rome");
+  }
+
+  private <T> void assertChangeFails(String name, Function<Cart, T> getter, Consumer<T> change) {
+    request(
+        carts -> {
+          T held = getter.apply(cart());
+          carts.run(() -> {});
+          change.accept(held);
+          assertThatThrownBy(() -> inTransaction(() -> cart().total++))
+              .hasStackTraceContaining(name + " would be lost");
+        });
+    assertThat(total()).isEqualTo("0");
+  }
+
+  @Case
+  void aReplacedLazyCollectionCannotBeUsed() {
+    request(
+        carts -> {
+          var held = cart().coupons;
+          carts.run(() -> {});
+          assertThatThrownBy(() -> held.add(new Coupon()))
+              .isInstanceOf(LazyInitializationException.class);
+        });
+  }
+
+  @Case
+  void aVersionedEntityKeepsItsOwnCheck() {
+    Consumer<Carts> controller =
+        carts -> {
+          Coupon coupon = entities.find(Coupon.class, 1);
+          Admin.SQL.update("UPDATE coupon SET version = 1");
+          assertThatThrownBy(() -> carts.run(() -> coupon.uses++))
+              .isInstanceOf(OptimisticLockingFailureException.class);
+        };
+    assertThat(request(controller)).isEmpty();
+    Consumer<Carts> cascading =
+        carts -> {
+          Admin.SQL.update("UPDATE coupon SET cart_id = 1");
+          assertThat(cart().coupons).hasSize(1);
+          controller.accept(carts);
+        };
+    assertThat(request(cascading)).singleElement().asString().contains("cascade");
+  }
+
+  private static void assertWarns(String reason, Runnable before, Runnable method) {
+    Consumer<Carts> controller =
+        carts -> {
+          before.run();
+          carts.run(method);
+        };
+    assertThat(request(controller)).singleElement().asString().contains("Carts.run", reason);
+  }
+
+  @Case
+  void unsavedChangesAreKeptWithAWarning() {
+    assertWarns("unsaved", () -> cart().total = 7, () -> {});
+    assertThat(total()).isEqualTo("7");
+    // The check must not persist the item before it has its ID.
+    var item = new Item();
+    assertWarns("unsaved", () -> cart().items.add(item), () -> item.id = 3);
+    assertThat(Admin.ask("SELECT id FROM item")).containsOnly("1", "2", "3");
+    assertWarns("unsaved", () -> cart().best = new Item(), () -> cart().best = null);
+  }
+
+  @Case
+  void aDeletedRowGetsAWarning() {
+    assertWarns(
+        "deleted",
+        () -> Admin.SQL.update("DELETE FROM item WHERE id = 2 AND cart_id = ?", cart().id),
+        () -> cart().total++);
+    assertThat(Admin.ask("SELECT id FROM item")).containsOnly("1");
+  }
+
+  @Case
+  void moreThanTwentyEntitiesGetAWarning() {
+    Admin.SQL.update("INSERT INTO invoice SELECT generate_series(1, 20)");
+    Consumer<Carts> controller =
+        carts -> {
+          invoices.findAll();
+          carts.run(() -> {});
+        };
+    assertThat(request(controller)).isEmpty();
+    save("21");
+    assertThat(request(controller)).singleElement().asString().contains("more than 20");
+  }
+
+  static class TakesEntities {
+    @Fenced(key = "k")
+    void one(Cart cart) {}
+
+    @Fenced(key = "k")
+    void list(int id, List<? extends Cart> carts) {}
+
+    @Fenced(key = "k")
+    void array(Cart... carts) {}
+
+    @Fenced(key = "k")
+    void harmless(int id, Coupon versioned, Consumer<Cart> change) {}
+  }
+
+  @Case
+  void anEntityAsAParameterGetsAWarning() {
+    assertThat(warningsOf("pass its ID", () -> start(pool(), TakesEntities.class).close()))
+        .map(line -> line.replaceAll(".*TakesEntities.(\\w+) .*shop.Cart.*", "$1"))
+        .containsExactlyInAnyOrder("one", "list", "array");
+  }
+}
