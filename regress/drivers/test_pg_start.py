@@ -46,6 +46,7 @@ def test_a_port_in_the_environment_opens_nothing(make):
     succeed("env", f"PORT={free_port()}", *make, "pg-start")
 
     assert after_pg_env(make, "psql -XAtc 'SHOW listen_addresses'") == ""
+    assert "the server is running" in after_pg_env(make, '"$@" pg-start')
     status, said = run(*make, "pg-start", "PORT=5432")
     assert status != 0 and "not on port 5432" in said
 
