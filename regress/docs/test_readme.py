@@ -1,9 +1,10 @@
 """The README, the programs without a framework and the checklist show what really happens."""
 import contextlib
 import json
+import os
 import re
+import select
 import sqlite3
-import subprocess
 import sys
 
 import node_modules
@@ -14,6 +15,7 @@ import transcript
 import variant
 from commands import BUILD, succeed
 from docs.guide_project import blocks
+from docs.psql_session import Terminal
 from manual import statements
 from pgserver import Server
 from program import LONGEST, wait_until
@@ -23,6 +25,7 @@ from sql_edition import APP, INSTALLER, SqlServer
 
 NEW_INSTALLATION = True
 TEXT = README.read_text(encoding="utf-8")
+READING, RUNNING = "\x1b[?2004h", "\x1b[?2004l"  # Readline prints these around each input.
 CHECKLIST = transcript.TOP / "docs/operations/production.md"
 
 
@@ -73,27 +76,38 @@ def test_the_first_screen_has_the_version_and_the_commands():
     assert re.findall(r"^make \w+", screen, re.M) == ["make demo", "make check"]
 
 
-def check_pasted(shell, command, **options):
-    """The shell prints the results of the block that names it, and otherwise only empty lines."""
-    block, = (body for _, body in transcript.BLOCK.findall(TEXT) if body.startswith(f"-- {shell}"))
-    done = subprocess.run(command, input=block, cwd=transcript.TOP, text=True, timeout=LONGEST,
-                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=True, **options)
-    shown, printed = re.findall("--> (.*)", block), re.findall(".+", done.stdout)
+def check_pasted(shell, command, environment):
+    """The shell prints the results of the block that names it, and otherwise only empty lines.
+    A terminal brackets what is pasted, and the shell then reads all of it as one line."""
+    def prompts(count):
+        if select.select([terminal.ours], [], [], 0)[0]:
+            terminal.printed += os.read(terminal.ours, 65536).decode(errors="replace")
+        return terminal.printed.count(READING) >= count
 
-    assert "stale_epoch" in done.stdout
-    assert transcript.shows("\n".join(shown), "\n".join(printed)), done.stdout
+    block, = (body for _, body in transcript.BLOCK.findall(TEXT) if body.startswith(f"-- {shell}"))
+    environment = {**environment, "TERM": "xterm", "INPUTRC": os.devnull, "PSQL_PAGER": "",
+                   "PSQL_HISTORY": os.devnull, "SQLITE_HISTORY": ""}
+    with contextlib.closing(Terminal(command, environment)) as terminal:
+        wait_until(lambda: prompts(1))
+        terminal.type(f"\x1b[200~{block}\x1b[201~")
+        wait_until(lambda: prompts(2))
+    output = terminal.printed.split(READING)[1].partition(RUNNING)[2]
+    shown, printed = re.findall("--> (.*)", block), re.findall(r"[^\r\n]+", output)
+
+    assert "stale_epoch" in output
+    assert transcript.shows("\n".join(shown), "\n".join(printed)), output
 
 
 @pytest.mark.quick
 def test_psql_prints_what_is_shown(server):
     options = re.search("&& psql (.*)", TEXT)[1].split()
-    check_pasted("psql", [server.bindir / "psql", "-X", *options], env=server.environment())
+    check_pasted("psql", [server.bindir / "psql", "-X", *options], server.environment())
 
 
 @pytest.mark.quick
 def test_the_sqlite_shell_prints_what_is_shown():
     command = re.search("`(make sqlite-shell .*?)`", TEXT)[1].split()
-    check_pasted("sqlite3", [*command, "-s", f"BUILD={BUILD}"])
+    check_pasted("sqlite3", [*command, "-sC", transcript.TOP, f"BUILD={BUILD}"], os.environ)
 
 
 def test_a_driver_loads_the_library_by_the_path_of_the_set_up(monkeypatch):

@@ -28,7 +28,7 @@ def statements(page: Path, engine: str) -> list[tuple[int, str, list[str]]]:
         sql = ""
         for number, line in enumerate(block[2].splitlines(), text.count("\n", 0, block.end(1)) + 2):
             code, arrow, row = line.partition("-->")
-            if code.endswith(r"\gset"):  # makes the writers in psql
+            if code.endswith(r"\gset \\"):  # Without \\, it would swallow the rest of a paste.
                 continue
             if engine == "SQLite" and not only:
                 code = code.replace(" fence.", " ")
