@@ -94,7 +94,7 @@ suites = $(or $(FENCE_TEST_FOLDER),$(addprefix regress/,$(1)),$(EVERY_SUITE))
 # Each part can run alone, in a fresh clone. The hosted workflow runs them side by side.
 GATE := quick tidy asserts asan newest pg18 main
 COMBINATIONS := long-main long-scenes long-newest long-oldest long-asserts long-pg18
-BEYOND_THE_GATE := long-tidy $(COMBINATIONS) long-asan majors mutants ha platforms threads model fuzz packages
+BEYOND_THE_GATE := long-tidy $(COMBINATIONS) long-asan majors mutants races ha platforms threads model fuzz packages
 TEST_PARTS := $(GATE) $(BEYOND_THE_GATE) valgrind
 PART :=
 # $(call chosen,DEFAULT): the parts that PART names.
@@ -183,6 +183,10 @@ part-mutants: all-built newest-libraries
 	@scripts/deps java
 	@$(RUN_PART) --dist load $(call suites)
 
+# Each call has a time limit of its own. -rP shows the numbers of schedules.
+part-races: built
+	@$(RUN_PART) --timeout=0 --dist load -rfEsP regress/stress/races
+
 # Where the packages cannot be installed, the tests are skipped.
 part-ha: export FAILOVERS := $(or $(FAILOVERS),12)
 part-ha: built
@@ -195,7 +199,8 @@ part-model:
 	@scripts/deps model || :
 	@$(RUN_PART) --timeout=0 --dist load regress/model
 
-TIDY_FLAGS = -std=c++17 $(DEFINES) -I. -I$(BUILD)/obj $(CLIENT_INCLUDES)
+TIDY_FLAGS = -std=c++17 $(DEFINES) -I. -I$(BUILD)/obj $(CLIENT_INCLUDES) \
+  -idirafter $(shell $(PG_CONFIG) --includedir-server)
 TIDY_FLAGS_PG = -std=c++17 -fno-exceptions -fno-rtti $(WARNINGS) $(DEFINES) -I. \
   -isystem $(shell $(PG_CONFIG) --includedir-server)
 part-tidy part-long-tidy:

@@ -28,7 +28,7 @@ jobs:
           (github.event_name == 'schedule' || startsWith(github.ref, 'refs/tags/v')) &&
           ', "long-tidy", "long-main", "long-scenes", "long-newest long-oldest", "long-asserts",
           "long-pg18", "long-asan", "majors", "mutants", "ha", "platforms", "threads", "model",
-          "fuzz", "packages"' || '')) }}
+          "races", "fuzz", "packages"' || '')) }}
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     container:

@@ -1,0 +1,64 @@
+"""Decides whether two calls that overlapped have a correct outcome."""
+import json
+from typing import Any, NamedTuple
+
+TRY_AGAIN = "try again"
+LOST = ("ZF001", "ZF003")
+END_OWNERSHIP = ("depose", "depose_epoch", "delete", "release", "resign")
+
+
+class Outcome(NamedTuple):
+    answers: dict[str, str]  # By session, "A" or "B".
+    state: dict[str, Any]
+
+
+def comparable(call: str, answer: str) -> str:
+    """The answer without what is random or depends on the time."""
+    if answer.startswith("{"):
+        value = json.loads(answer)
+        if "position" in value or value.get("removed") == 0:
+            return TRY_AGAIN
+        return json.dumps({name: value[name] for name in value
+                           if name not in ("writer", "remaining_ms")})
+    return TRY_AGAIN if "ZF016" in answer or (call, answer) == ("purge", "0") else answer
+
+
+class Pair(NamedTuple):
+    """`serial` has the outcome of each order without overlap: "AB", "BA", "A", "B" and ""."""
+    target: str
+    calls: dict[str, str]
+    serial: dict[str, Outcome]
+
+    def is_serial(self, got: Outcome) -> bool:
+        """A call that says "try again" may also count as not made."""
+        rest = {name: answer for name, answer in got.answers.items() if answer != TRY_AGAIN}
+        return any(one in self.serial.values() for one in (got, Outcome(rest, got.state)))
+
+    def harmless(self, got: Outcome, me: str, other: str, began_late: bool) -> str:
+        """Names the known outcome that the session `me` has met, or returns "". With `began_late`,
+        the other call had reached its commit before this one began."""
+        call, answer = self.calls[me], got.answers[me]
+        alone, after = self.serial[other], self.serial[other + me].answers[me]
+        if Outcome({other: got.answers[other]}, got.state) == alone:
+            lost = is_old_owners(self.serial[""]) and not is_old_owners(alone)
+            too_late = lost and call in ("release", "resign") and after == "f" and not began_late
+            if lost and call in ("campaign_again", "once_again") and answer in LOST:
+                return "an owner's repeated poll is refused"
+            if too_late and answer in LOST and self.target != "extension":
+                return "a release is refused"
+            if (too_late and answer == "t" and self.target == "extension"
+                    and self.calls[other] in END_OWNERSHIP):
+                return "a release returns true, but the other call ended the ownership"
+            if lost and (self.target, call, self.calls[other], answer) == (
+                    "sql", "delete", "delete", "ZF003"):
+                return "the second delete is refused"
+        ownerless = {name: one for name, one in alone.state.items()
+                     if name not in ("writer", "lease")}
+        if (call, self.calls[other]) == ("once", "finish") and got == Outcome(
+                self.serial[other + me].answers, {**ownerless, "epoch": 2}):
+            return "a job is found done under a new epoch"
+        return ""
+
+
+def is_old_owners(outcome: Outcome) -> bool:
+    return outcome.state.get("writer") == "old" and not outcome.state["deleted"]

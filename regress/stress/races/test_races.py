@@ -1,0 +1,98 @@
+"""The search for races between two calls, and the proof that it finds them."""
+import contextlib
+import itertools
+import os
+
+import pytest
+import released_build
+import variant
+from stress.races import backend
+from stress.races.calls import CALLS, STATES
+from stress.races.search import Race, Search
+
+# "block" is the extension with each call between BEGIN and COMMIT, where it takes other locks. The
+# SQL edition runs the same code there as in autocommit.
+TARGETS = ["extension", "block", "sql"]
+LONG = pytest.mark.long("races")
+
+
+@pytest.fixture(scope="module")
+def library(tmp_path_factory):
+    return backend.compile_library(tmp_path_factory.mktemp("races"))
+
+
+@pytest.fixture
+def start(library):
+    def start_search(target, state, build=variant.built("")):
+        server = opened.enter_context(backend.pausing_server(library, target == "sql", build))
+        return opened.enter_context(contextlib.closing(Search(server, target, state)))
+
+    with contextlib.ExitStack() as opened:
+        yield start_search
+
+
+@pytest.mark.parametrize("target", ["extension", "sql"])
+def test_one_pair(start, target):
+    """Only calls that really overlap have the harmless outcome."""
+    search = start(target, "leased")
+    search.run("campaign_again", "depose")
+    assert search.counts["an owner's repeated poll is refused"]
+
+
+@LONG
+@pytest.mark.parametrize("state", STATES)
+@pytest.mark.parametrize("target", TARGETS)
+def test_every_pair(start, target, state):
+    search = start(target, state)
+    only = os.environ.get("FENCE_RACE", "").split()
+    races = []
+    for pair in [only[:2]] if only else itertools.product(CALLS, repeat=2):
+        try:
+            search.run(*pair, *map(int, only[2:]))
+        except Race as race:
+            races.append(str(race))
+    print(dict(search.counts))
+    if races:
+        pytest.fail("\n\n".join(races), pytrace=False)
+    assert search.counts["schedules"]
+
+
+@LONG
+def test_it_finds_the_race_that_fence_release_had(start, tmp_path):
+    released_build.skip_without_history("39e2ddcb^")
+    with open(tmp_path / "fence.sql", "wb") as script:
+        released_build.git("show", "39e2ddcb^:fence.sql", stdout=script).check_returncode()
+    search = start("sql", "leased", tmp_path)
+    with pytest.raises(Race, match="(?s)got: +[^\n]*'A': 'ZF003'.*FENCE_RACE='release depose 2 "):
+        search.run("release", "depose")
+
+
+@LONG
+@pytest.mark.expects_in_log("tuple concurrently updated", "STATEMENT:  SELECT ")
+@pytest.mark.parametrize("target, layer, state, a, b", [
+    ("extension", "awaits_renewer", "claimed", "renew_many", "acquire"),
+    ("extension", "renewal_locks", "expired", "acquire", "renew_many"),
+    ("extension", "job_rechecks", "expired", "once", "finish"),
+    ("extension", "sweep_rechecks", "expired", "sweep", "renew"),
+    ("block", "commit_check", "claimed", "append", "claim"),
+    ("sql", "awaits_renewer", "expired", "renew_many", "acquire"),
+    ("sql", "renewal_locks", "expired", "acquire", "renew_many"),
+    ("sql", "job_rechecks", "expired", "once", "finish"),
+    ("sql", "sweep_rechecks", "expired", "sweep", "renew"),
+    ("sql", "idle_rechecks", "released", "acquire", "campaign"),
+    ("sql", "commit_lock", "claimed", "append", "claim")])
+def test_it_finds_a_race_without_a_layer(start, target, layer, state, a, b):
+    build = variant.sql_build(layer) if target == "sql" else variant.without(layer, "pg")
+    with pytest.raises(Race):
+        start(target, state, build).run(a, b)
+
+
+@LONG
+@pytest.mark.parametrize("target, name, value, kind", [
+    ("extension", "WRAPPED", ["table_close"], "lock"),
+    ("extension", "WRAPPED", ["LockAcquire"], "table"),
+    ("sql", "WRAP_BUILTINS", "", "lock")])
+def test_it_fails_without_its_pause_points(start, monkeypatch, target, name, value, kind):
+    monkeypatch.setattr(backend, name, value)
+    with pytest.raises(AssertionError, match=f"no pause point .*{kind}"):
+        start(target, "leased").run("depose", "release")
