@@ -29,11 +29,12 @@ Record await_claim(const OwnerCall& call, Record record) {
     record = read_record(call.name, Reading::glance).ownership();
     return may_release_key(record, call.claimant);
   };
-  if (may_release_key(record, call.claimant) &&
-      find_holders(key_tag(call.name.hash), ShareLock).count > 0) {
-    if (!wait_for_lone_claim(call.name.hash)) {
+  if (may_release_key(record, call.claimant)) {
+    if (find_holders(key_tag(call.name.hash), ShareLock).count > 0 &&
+        !wait_for_lone_claim(call.name.hash)) {
       wait_for_open_claims(call.name, monotonic_ms() + settings.commit_wait, still_owner);
     }
+    // A claim that has committed since the first read shows neither in that nor in the lock.
     still_owner();
   }
   return record;

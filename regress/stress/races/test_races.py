@@ -31,12 +31,12 @@ def start(library):
         yield start_search
 
 
-@pytest.mark.parametrize("target", ["extension", "sql"])
+@pytest.mark.parametrize("target", ["block", "sql"])
 def test_one_pair(start, target):
-    """Only calls that really overlap have the harmless outcome."""
+    """Both editions had a race here. Only calls that really overlap have the harmless outcome."""
     search = start(target, "leased")
-    search.run("campaign_again", "depose")
-    assert search.counts["an owner's repeated poll is refused"]
+    search.run("release", "depose")
+    assert search.counts["a release is refused"]
 
 
 @LONG
