@@ -44,7 +44,8 @@ bool has_room_for(int keys) {
 bool may_hold_by_rows() { return !has_older_session() || !layer(Layer::older_library); }
 
 // In place of an earlier assertion of the key.
-void assert_claimed(const RecordName& name, const Claimant& claimant, Mode mode, bool locked) {
+void assert_claimed(const RecordName& name, const Claimant& claimant, Mode mode, uint64_t space,
+                    bool locked) {
   watch_transaction();
   const bool again = is_claimed_here(name);
   const bool marked = transaction_state.assertions.count() < most_marked;
@@ -54,7 +55,7 @@ void assert_claimed(const RecordName& name, const Claimant& claimant, Mode mode,
   made->mode = mode;
   made->marked = marked;
   made->claim = made->place;
-  made->space = bound_space_hash(name.ns);
+  made->space = space;
   if (locked && !again) {
     count_key(made);
   }
@@ -174,18 +175,22 @@ void ClaimScope::unlock_domain() const {
   }
 }
 
-NamespaceRule ClaimScope::settle_rule(std::string_view ns) const {
-  if (!is_open() || !layer(Layer::only_its_key)) {
-    return settle_namespace_rule(ns);
+// A transaction that goes on leaves the rules unlocked, and its commit checks them. The space is
+// noted now, because the namespace can be bound while the record is being written.
+NamespaceRule ClaimScope::settle_rule(std::string_view ns) {
+  if (goes_on() && layer(Layer::only_its_key)) {
+    AcceptInvalidationMessages();  // a purge of this key may have raised the floor during the wait
+  } else {
+    settle_rules();
   }
-  AcceptInvalidationMessages();  // a purge of this key may have raised the floor during the wait
+  space_ = bound_space_hash(ns);
   return namespace_rule(ns);
 }
 
 void ClaimScope::own(const RecordName& name, const Claimant& claimant, Mode mode) {
   show_deadline();  // the call may have waited since lock_key()
   if (goes_on()) {
-    assert_claimed(name, claimant, mode, !holds_by_rows());
+    assert_claimed(name, claimant, mode, space_, !holds_by_rows());
   }
 }
 

@@ -1,5 +1,5 @@
 // How a call that changes the owner of keys holds them. The first claim of an autocommit statement
-// is alone: it commits at once and keeps every lock until then. Any other is open: it keeps only
+// is alone: it commits at once and keeps its locks until then. Any other is open: it keeps only
 // the locks of its keys, under the current savepoint, and the commit checks the rest again.
 // A claim of more keys than the lock table holds is open too, but keeps not even those: it unlocks
 // each key once its record is written, and the next to lock the key finds the uncommitted row.
@@ -42,7 +42,7 @@ class ClaimScope {
   void unlock_domain() const;
 
   // After lock_domain(): the rule that the claim goes by.
-  NamespaceRule settle_rule(std::string_view ns) const;
+  NamespaceRule settle_rule(std::string_view ns);
 
   // After the record is written: asserts the key for the rest of the transaction.
   void own(const RecordName& name, const Claimant& claimant, Mode mode);
@@ -68,6 +68,7 @@ class ClaimScope {
   Form form_;
   int64_t honoured_ms_ = 0;
   int64_t deadline_ = 0;
+  uint64_t space_ = 0;
 };
 
 // Whether this transaction has claimed or deleted the key, and so keeps others from it.

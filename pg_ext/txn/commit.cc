@@ -302,7 +302,7 @@ void prepare_for_domain_lock(const Assertions& asserted) {
   }
 }
 
-// An open claim holds no lock on the rules of its namespace.
+// An asserted claim holds no lock on the rules of its namespace.
 void settle_claimed(const Assertion& claimed) {
   check_mode_now(claimed.name, claimed.mode);
   if (bound_space_hash(claimed.name.ns) != claimed.space && layer(Layer::claim_rule)) {
