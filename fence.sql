@@ -90,6 +90,14 @@ IF installed <> ALL ('{0.2.0,0.3.0,0.4.0,0.5.0,0.6.0}') THEN
     installed USING ERRCODE = 'ZF012',
     HINT = 'use the script of that version or of a later one';
 END IF;
+-- Replacing a view waits for its readers, such as pg_dump, and all new readers wait behind that. So
+-- this block, which end-upgrade.sql ends, has a lock timeout. It is above the default
+-- deadlock_timeout, after which autovacuum gives way.
+DECLARE
+  earlier_timeout pg_catalog.text := current_setting('lock_timeout');
+  upgrade_timeout pg_catalog.text := coalesce(nullif(earlier_timeout, '0'), '2s');
+BEGIN
+PERFORM set_config('lock_timeout', upgrade_timeout, true);
 DECLARE
   -- Functions and comments are always replaced. Replacing anything else would wait for its users,
   -- so each other definition runs only if this is below the release in which it last changed.
@@ -3578,6 +3586,13 @@ RETURN greatest(wait_ms,
     CASE left_ms WHEN 0 THEN fence_internal.setting_ms('evict_after') + 300 END)
   - fence_internal.ms_since(began);
 
+-- How many notices a waiter owes its client by now: at first one a second, and later one for each
+-- tenth of the time waited. The 95 of a day fit into the socket of a client that has stopped
+-- reading. A full socket would block the waiter, and with it the key's queue.
+CREATE OR REPLACE FUNCTION fence_internal.notices_due(began timestamptz) RETURNS integer LANGUAGE
+  sql
+RETURN floor(ln(1 + greatest(fence_internal.ms_since(began), 0) / 1e4::float8) / ln(1.1::float8));
+
 -- Waits for the caller's turn, locks the key, and evicts its holders. Returns its record, and the
 -- rest of that eviction. Behind a claim that the installer cannot evict, it returns that instead,
 -- and has not locked the key. The wrapper then calls again, with the due_ms of its own attempt.
@@ -3588,7 +3603,7 @@ CREATE OR REPLACE FUNCTION fence_internal.await_turn(me fence_internal.claimant,
 LANGUAGE plpgsql AS $$
 DECLARE
   arrival pg_catalog.timestamptz := clock_timestamp();
-  told pg_catalog.timestamptz := arrival;
+  told integer := 0;
   free_since pg_catalog.timestamptz;
   patience_ms bigint := 1;
   missed_ms bigint := 0;
@@ -3607,7 +3622,7 @@ BEGIN
     INTO ticket, ahead FROM fence_internal.lock AS l WHERE l.pid = pg_backend_pid();
     free_since := began;
     patience_ms := fence_internal.patience_ms(began, wait_ms, 0);
-    RAISE NOTICE 'fence_acquire is waiting for the key';
+    told := fence_internal.notices_due(began);
   END IF;
   LOOP
     r := fence_internal.read_record(me);
@@ -3666,11 +3681,6 @@ BEGIN
     ELSIF ticket IS NULL THEN
       ticket := fence_internal.take_ticket(me);
       blocks := ticket > 1 AND rest IS NULL AND NOT fence_internal.may_block_owner();
-    ELSIF fence_internal.ms_since(told) >= 1000 THEN
-      -- Only a failed send tells a function that its client has gone. Such a waiter would keep the
-      -- key idle for a whole lease.
-      RAISE NOTICE 'fence_acquire is waiting for the key';
-      told := clock_timestamp();
     END IF;
     IF coalesce(ahead, 0) = 0 THEN
       PERFORM pg_advisory_xact_lock_shared(fence_internal.turn_lock(me.ns, me.key));
@@ -3689,6 +3699,12 @@ BEGIN
       earlier := NULL;
       polls_since := clock_timestamp();
     END IF;
+    -- Only a failed send tells a function that its client has gone. Such a waiter would keep the
+    -- key idle for a whole lease.
+    IF fence_internal.notices_due(began) > told THEN
+      RAISE NOTICE 'fence_acquire is waiting for the key';
+      told := fence_internal.notices_due(began);
+    END IF;
     IF blocks THEN
       PERFORM fence_internal.check_statement_timeout(began);
     END IF;
@@ -3699,6 +3715,11 @@ BEGIN
   END LOOP;
   IF ticket IS NOT NULL THEN
     RAISE NOTICE 'fence_acquire has finished waiting for the key';
+    -- The notice before this one may be minutes old. If the client has gone since, its host needs a
+    -- moment to reset the connection, so that the next notice fails.
+    IF fence_internal.ms_since(began) > 10000 THEN
+      PERFORM pg_sleep(0.01);
+    END IF;
   END IF;
 
   locked := true;
@@ -3870,12 +3891,12 @@ BEGIN
     r := fence_internal.read_record(me);
   END IF;
   asserted := fence_internal.own_assertion(me);
-  left_ms := fence_internal.lease_left_ms(r);
   IF r.site IS DISTINCT FROM fence_internal.site() THEN
     PERFORM fence_internal.check_home(me.ns);
     missed_ms := nullif(fence_internal.missed_ms(r), 0);
-    left_ms := greatest(left_ms, missed_ms);
   END IF;
+  -- This follows check_home, which restarts the leases after a promotion.
+  left_ms := greatest(fence_internal.lease_left_ms(r), missed_ms);
   owns := (r.writer = me.writer AND r.deleted_at IS NULL AND r.site = fence_internal.site()) IS TRUE
     AND asserted.released IS NOT TRUE;
   -- With another session's open claim, the commit of the renewal would have to wait.
@@ -5463,18 +5484,33 @@ CREATE OR REPLACE FUNCTION fence_internal.tree(root regclass) RETURNS SETOF pg_c
   WHERE c.oid = ANY (root::oid || ARRAY(SELECT t.relid::oid FROM pg_partition_tree(root) AS t))
 $$;
 
+-- Runs statements that lock an application's table. The table's writers wait behind them, so they
+-- get a lock timeout if the caller has none.
+-- [PUBLIC may execute] It has only its caller's privileges.
+CREATE OR REPLACE FUNCTION fence_internal.with_lock_timeout(statements text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  callers_timeout pg_catalog.text := current_setting('lock_timeout');
+BEGIN
+  PERFORM set_config('lock_timeout',
+    coalesce(nullif(callers_timeout, '0'), '5000'), true);
+  EXECUTE statements;
+  PERFORM set_config('lock_timeout', callers_timeout, true);
+EXCEPTION WHEN lock_not_available THEN
+  RAISE lock_not_available USING MESSAGE = SQLERRM,
+    HINT = 'repeat the call when the transactions that use the table have ended, or set'
+      ' lock_timeout to wait longer';
+END $$;
+
 -- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.drop_triggers(root regclass) RETURNS boolean LANGUAGE
   plpgsql AS $$
-DECLARE
-  statement pg_catalog.text;
 BEGIN
-  FOR statement IN SELECT format('DROP TRIGGER %I ON %s', g.tgname, g.tgrelid::regclass)
-    FROM fence_internal.tree(root) AS c JOIN pg_trigger AS g ON g.tgrelid = c.oid
-    WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc AND g.tgparentid = 0
-  LOOP
-    EXECUTE statement;
-  END LOOP;
+  PERFORM fence_internal.with_lock_timeout(
+    string_agg(format('DROP TRIGGER %I ON %s', g.tgname, g.tgrelid::regclass), ';'))
+  FROM fence_internal.tree(root) AS c JOIN pg_trigger AS g ON g.tgrelid = c.oid
+  WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc AND g.tgparentid = 0
+  HAVING count(*) > 0;
   RETURN FOUND;
 END $$;
 
@@ -5517,7 +5553,9 @@ BEGIN
   PERFORM fence_internal.require_protection(root);
   -- It excludes a second call, but no reader or writer.
   EXECUTE format('LOCK ONLY %s IN SHARE UPDATE EXCLUSIVE MODE', root);
-  PERFORM fence_internal.guard_truncate(c.oid, p.namespace, p.key, p.subscriber)
+  PERFORM fence_internal.with_lock_timeout(
+      format('LOCK ONLY %s IN SHARE ROW EXCLUSIVE MODE', c.oid::regclass)),
+    fence_internal.guard_truncate(c.oid, p.namespace, p.key, p.subscriber)
   FROM fence_internal.own_protection(root) AS p, fence_internal.tree(p.relation) AS c
   WHERE c.oid <> root AND c.relkind <> 'f' AND NOT EXISTS (
     SELECT FROM pg_trigger AS g WHERE (g.tgrelid, g.tgname) = (c.oid, 'fence_truncate'));
@@ -5597,8 +5635,8 @@ BEGIN
   -- first, because upgrading a weaker one could deadlock.
   IF fence_internal.table_fault(relation) IS NULL THEN
     earlier := fence_internal.own_protection(relation);
-    EXECUTE format('LOCK %s IN %s EXCLUSIVE MODE', relation,
-      CASE WHEN earlier.relation IS NULL THEN 'SHARE ROW' ELSE 'ACCESS' END);
+    PERFORM fence_internal.with_lock_timeout(format('LOCK %s IN %s EXCLUSIVE MODE', relation,
+      CASE WHEN earlier.relation IS NULL THEN 'SHARE ROW' ELSE 'ACCESS' END));
     earlier := fence_internal.own_protection(relation);
   END IF;
   fault := coalesce(fence_internal.table_fault(relation),
@@ -5873,7 +5911,7 @@ BEGIN
     fence_internal.require(mode COLLATE "C" IN ('refuse', 'warn'), ARRAY['ZF010',
       'out_of_range: unrecognized mode of a protected table', 'pass ''refuse'' or ''warn''']),
     fence_internal.require_protection(relation);
-  EXECUTE format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation);
+  PERFORM fence_internal.with_lock_timeout(format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation));
   PERFORM fence_internal.store_mode(relation, mode);
 EXCEPTION WHEN OTHERS THEN  -- see keep_lock
   RAISE;
@@ -5903,7 +5941,7 @@ BEGIN
     PERFORM fence.fence_protect(relation, p.namespace, to_jsonb(p.key_columns), p.key,
       subscriber => p.subscriber);
   END IF;
-  EXECUTE format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation);
+  PERFORM fence_internal.with_lock_timeout(format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation));
   PERFORM fence_internal.refuse(ARRAY['ZF012', 'configuration: cannot protect these columns: %7$s',
     'list only columns that the table has and that are not generated'],
     facts => jsonb_build_object('f',
@@ -6687,9 +6725,10 @@ BEGIN
     highest := greatest(highest, me.epoch);
     purged := purged + 1;
   END LOOP;
-  INSERT INTO fence_internal.namespace AS n SELECT ns, highest WHERE purged > 0
-  ON CONFLICT ON CONSTRAINT namespace_pkey DO UPDATE SET floor = greatest(n.floor, excluded.floor);
-  PERFORM fence_internal.forbid_prepare() WHERE purged > 0;
+  IF purged > 0 THEN
+    PERFORM fence_internal.raise_floor(ns, highest, fence_internal.lock_wait_ms()),
+      fence_internal.forbid_prepare();
+  END IF;
   RETURN purged;
 EXCEPTION WHEN OTHERS THEN  -- see keep_lock
   RAISE;
@@ -7185,6 +7224,7 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.declare_settings(regclass, text, text[], text)',
     'fence_internal.column_names(regclass, jsonb, text, integer, integer, text[], text)',
     'fence_internal.tree(regclass)',
+    'fence_internal.with_lock_timeout(text)',
     'fence_internal.drop_triggers(regclass)',
     'fence_internal.add_trigger(regclass, text, text, text, text, text)',
     'fence_internal.guard_truncate(regclass, text, text, text)',
@@ -9378,6 +9418,14 @@ THEN
   END LOOP;
 END IF;
 END IF;
+END;
+PERFORM set_config('lock_timeout', earlier_timeout, true);
+EXCEPTION WHEN lock_not_available THEN
+  RAISE 'could not upgrade Fence within the lock timeout of %, because another transaction is using'
+        ' one of its views or tables',
+    upgrade_timeout USING ERRCODE = '55P03',
+    HINT = 'nothing has changed; repeat the upgrade when that transaction, such as a pg_dump, has'
+      ' ended';
 END;
   END IF;
 

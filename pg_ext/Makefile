@@ -13,7 +13,11 @@ SELF := $(lastword $(MAKEFILE_LIST))
 HERE := $(dir $(SELF))
 # The PGXS of a server that was built inside its sources does not set it.
 VPATH = $(HERE)
-MIGRATIONS := $(notdir $(wildcard $(FENCE_ROOT)/migrations/pg/*.sql))
+STORED := $(notdir $(wildcard $(FENCE_ROOT)/migrations/pg/*.sql))
+# Each release gets a script that leads directly to this version. The server prefers it to the steps.
+RELEASES := $(shell printf '%s\n' $(STORED) | sed -n 's/^fence--\(.*\)--.*/\1/p')
+UPDATES := $(RELEASES:%=fence--%--$(FENCE_VERSION).sql)
+MIGRATIONS := $(filter-out $(UPDATES),$(STORED))
 SCRIPT := fence--$(FENCE_VERSION).sql
 
 $(if $(shell grep -Fx "default_version = '$(FENCE_VERSION)'" $(HERE)fence.control),,\
@@ -21,7 +25,7 @@ $(if $(shell grep -Fx "default_version = '$(FENCE_VERSION)'" $(HERE)fence.contro
 
 MODULE_big = fence
 EXTENSION = fence
-DATA_built = $(SCRIPT) $(MIGRATIONS)
+DATA_built = $(SCRIPT) $(MIGRATIONS) $(UPDATES)
 OWN_OBJS := $(patsubst $(HERE)%.cc,%.o,$(sort $(shell find $(HERE) -name '*.cc')))
 OBJS = $(OWN_OBJS) $(FENCE_CORE)
 
@@ -88,6 +92,9 @@ $(SCRIPT): $(SQL_SOURCES)
 
 $(MIGRATIONS): $(SQL_SOURCES)
 	$(FENCE_ROOT)/scripts/expand-sql migrations/pg/$@ $(FENCE_WITHOUT) >$@
+
+$(UPDATES): fence--%--$(FENCE_VERSION).sql: $(SQL_SOURCES)
+	$(FENCE_ROOT)/scripts/expand-sql sql/pg/update.sql '$(FENCE_WITHOUT)' $* >$@
 
 # Beside the rest, for those who copy the extension by hand.
 all: $(CURDIR)/fence.control

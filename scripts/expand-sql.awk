@@ -4,6 +4,7 @@
 #
 #   \ir FILE            that file; paths are relative to the file that names them
 #   \changes OLD NEW    the CREATE and COMMENT statements of NEW that the released script OLD lacks
+#   \steps              the extension's steps from a release to this version, as PL/pgSQL
 #   \from_extension     a function that raises ZF012 for each one that no earlier line has created,
 #                       and the extension's comments for the others
 #   \layer FILE         the edition's definitions, in a form that installs and upgrades each release
@@ -164,6 +165,18 @@ function changes(old_path, new_path,    old, new, count, i, released, object, sq
   return sql
 }
 
+# Each definition has its own EXECUTE, because the server quotes the whole string in an error.
+function steps_from(release,    step, sql, statements, before, count, i) {
+  if (release == version) return ""
+  if (!match(steps, "," release "--[^,]+")) fail("no step starts at release " release)
+  step = substr(steps, RSTART + 1, RLENGTH - 1)
+  count = split_statements(expand("migrations/pg/fence--" step ".sql"), "^(CREATE|COMMENT) ",
+                           statements, before)
+  sub(/^\\echo[^\n]*/, "-- " step, before[1])
+  for (i = 1; i <= count + 1; i++) sql = sql "EXECUTE $step$\n" before[i] statements[i] "$step$;\n"
+  return sql steps_from(substr(step, length(release) + 3))
+}
+
 # Breaks a generated line at 100 columns, after a comma if it can. SQL joins the pieces of a string
 # constant that stand on consecutive lines.
 function wrap(line,    indent, i, quoted, cut, cut_quoted, comma) {
@@ -226,6 +239,7 @@ function expand(path,    folder, line, status, word, sql, recent, declares) {
     else if (line ~ /^\\changes /) recent = recent changes(folder word[2], folder word[3])
     else if (line ~ /^\\layer /) recent = recent layer(folder word[2])
     else if (line ~ /^\\marked /) recent = recent marked[substr(line, 9)] "\n"
+    else if (line == "\\steps") recent = recent steps_from(start)
     else if (line == "\\from_extension") recent = recent from_extension(sql recent)
     else if (line !~ /-- layer: [a-z_]+$/ || !index("," without ",", "," word_after(line, "-- layer: ") ",")) recent = recent expand_line(line)
     # awk copies a string to append to it, so a line at a time would take quadratic time.

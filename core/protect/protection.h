@@ -12,6 +12,10 @@
 
 namespace fence {
 
+// On PostgreSQL without a lock_timeout, a change of protection waits this long for a table's lock.
+// The table's writers wait behind it.
+constexpr int table_wait_ms = 5000;
+
 // What a transaction must have asserted to change a row.
 enum class Authority : unsigned char {
   epoch,       // the epoch of the row's key

@@ -168,7 +168,7 @@ FENCE_FUNCTION(fence_pg_scope_set) {
   check_home(name);
   begin_own_transaction();
   note_ownership_change();
-  hold_lock_for(renewals_tag(), ExclusiveLock, settings.commit_wait);
+  hold_exclusive_in_attempts(renewals_tag());
   if (find_scope(name).effects != wanted.effects) {
     wanted.longest_ms = wanted.effects == Effects::external ? longest_of_now(name) : 0;
     wanted.incarnation = find_life().incarnation;

@@ -1,6 +1,7 @@
 #include "pg_ext/lock/key_lock.h"
 
 #include "core/base/layer.h"
+#include "core/protect/protection.h"
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/compat.h"
 #include "pg_ext/base/settings.h"
@@ -21,6 +22,7 @@ namespace {
 
 constexpr int nap_ms = 2;
 constexpr int patience_ms = 100;
+constexpr int most_queued_ms = 800;
 
 // The lock of a whole transaction: the one of a savepoint would go with it.
 LockAcquireResult acquire(const LOCKTAG& tag, LOCKMODE mode, bool dont_wait) {
@@ -51,6 +53,14 @@ void explain_wait(const Refusal*) {
 void replace_timeout(const Refusal* refusal) {
   if (geterrcode() == ERRCODE_LOCK_NOT_AVAILABLE) {
     amend_error(*refusal);
+  }
+}
+
+void explain_busy_table(const Refusal*) {
+  if (geterrcode() == ERRCODE_LOCK_NOT_AVAILABLE) {
+    errhint(
+        "repeat the call when the transactions that use the table have ended, or set lock_timeout "
+        "to wait longer");
   }
 }
 
@@ -158,6 +168,11 @@ void hold_table_in_savepoint(Oid table, LOCKMODE mode) {
   CurrentResourceOwner = CurTransactionResourceOwner;
   LockRelationOid(table, mode);
   CurrentResourceOwner = outer;
+}
+
+void hold_application_table(Oid table, LOCKMODE mode) {
+  with_timeout(LockTimeout > 0 ? LockTimeout : table_wait_ms, {explain_busy_table, nullptr},
+               [&] { hold_table_in_savepoint(table, mode); });
 }
 
 void hand_to_savepoint(const LOCKTAG& tag, LOCKMODE mode) {
@@ -326,6 +341,29 @@ bool hold_beside_lasting(const LOCKTAG& tag, LOCKMODE mode, const RecordName& na
 void hold_domain_until(int64_t deadline) {
   if (!hold_beside_lasting(domain_tag(), ShareLock, {}, deadline)) {
     raise_domain_busy();
+  }
+}
+
+// The attempts grow, so that a stream of slow commits cannot keep the caller out.
+void hold_exclusive_in_attempts(const LOCKTAG& tag) {
+  const int bound_ms =
+      LockTimeout > 0 ? Min(LockTimeout, settings.commit_wait) : settings.commit_wait;
+  const int64_t deadline = monotonic_ms() + bound_ms;
+  int queued_ms = patience_ms;
+  while (!try_hold_lock(tag, ExclusiveLock) &&
+         !try_hold_lock_for(tag, ExclusiveLock, Min(queued_ms, bound_ms))) {
+    const Holders slow = find_holders(tag, ExclusiveLock);
+    for (bool stays = true; stays;) {
+      if (monotonic_ms() >= deadline) {
+        raise_claim_busy(bound_ms);
+      }
+      nap();
+      const Holders now = find_holders(tag, ExclusiveLock);
+      stays = have_common(slow, now);
+      pfree(now.ids);
+    }
+    pfree(slow.ids);
+    queued_ms = Min(2 * queued_ms, most_queued_ms);
   }
 }
 

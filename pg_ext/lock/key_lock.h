@@ -105,12 +105,18 @@ void hold_lock_past_idle(const LOCKTAG& tag, LOCKMODE mode, const RecordName& na
 // deadline: see clock.h.
 void hold_lock_past_idle(const LOCKTAG& tag, LOCKMODE mode, const RecordName& name,
                          int64_t deadline);
+// For a lock that every commit or renewal needs, and that would stop them all if the caller stayed
+// in its queue. It queues briefly, and waits outside the queue for the holders that outlast that.
+// Raises 55P03 after fence.commit_wait or lock_timeout.
+void hold_exclusive_in_attempts(const LOCKTAG& tag);
 void hold_table_for(Oid table, LOCKMODE mode, int timeout_ms);
 // To the end of the transaction or of the savepoint that it is taken under.
 void hold_lock_in_savepoint(const LOCKTAG& tag, LOCKMODE mode);
 // The same for a table. LockRelationOid alone would give the lock to a running cursor, which loses
 // it if a later fetch fails, although ROLLBACK TO keeps the writes of the earlier fetches.
 void hold_table_in_savepoint(Oid table, LOCKMODE mode);
+// The same, but raises 55P03 after table_wait_ms if the session has no lock_timeout.
+void hold_application_table(Oid table, LOCKMODE mode);
 // Makes a lock of the whole transaction such a one.
 void hand_to_savepoint(const LOCKTAG& tag, LOCKMODE mode);
 void let_go_in_savepoint(const LOCKTAG& tag, LOCKMODE mode);

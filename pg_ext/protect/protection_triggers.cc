@@ -244,10 +244,10 @@ void complete(Oid table, bool restore) {
   for (const TriggerShape* shape : {&rows, &truncates}) {
     const Found found = find(table, *shape);
     if (restore && is_less_than_always(found)) {
-      LockRelationOid(table, ShareRowExclusiveLock);
+      hold_application_table(table, ShareRowExclusiveLock);
       enable(table, *shape);
     } else if (shape == &truncates && !OidIsValid(found.trigger)) {
-      LockRelationOid(table, ShareRowExclusiveLock);
+      hold_application_table(table, ShareRowExclusiveLock);
       create(table, *shape);
     }
   }
@@ -255,13 +255,17 @@ void complete(Oid table, bool restore) {
 
 }  // namespace
 
+// Each table is locked before its children are listed, so that none is added unseen.
 List* lock_tree(Oid table, LOCKMODE lock) {
-  LockRelationOid(table, lock);
-  List* tree = find_all_inheritors(table, lock, nullptr);
+  List* tree = lappend_oid(NIL, table);
   for (int i = 0; i < list_length(tree); ++i) {
-    hold_table_in_savepoint(list_nth_oid(tree, i), lock);
+    const Oid one = list_nth_oid(tree, i);
+    hold_application_table(one, lock);
+    if (SearchSysCacheExists1(RELOID, ObjectIdGetDatum(one))) {
+      tree = list_concat(tree, find_inheritance_children(one, NoLock));
+    }
   }
-  return tree;
+  return find_all_inheritors(table, lock, nullptr);  // It omits those that were dropped meanwhile.
 }
 
 // A trigger that is missing or modified is left for fence_doctor to report.
@@ -269,7 +273,7 @@ void declare_settings(Oid table, const ProtectionSettings& settings) {
   const Found found = find(table, truncates);
   const char* definition = definition_of(settings);
   if (found.as_made && strcmp(found.definition, definition) != 0) {
-    LockRelationOid(table, ShareRowExclusiveLock);
+    hold_application_table(table, ShareRowExclusiveLock);
     as_owner_of_fence([&] { create(table, truncates, definition); });
   }
 }

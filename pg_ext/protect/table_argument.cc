@@ -1,10 +1,10 @@
 #include "pg_ext/protect/table_argument.h"
 
 #include "pg_ext/base/compat.h"
+#include "pg_ext/lock/key_lock.h"
 #include "pg_ext/protect/protected_table.h"
 
 extern "C" {
-#include "storage/lmgr.h"
 #include "utils/syscache.h"
 #include "utils/varlena.h"
 }
@@ -34,7 +34,7 @@ void check_owns(Oid table) {
 
 List* lock_own_tree(Oid table, LOCKMODE lock) {
   check_owns(table);
-  LockRelationOid(table, lock);
+  hold_application_table(table, lock);
   check_owns(table);  // it may have been given away, or dropped, while the lock was waited for
   return lock_tree(table, lock);
 }

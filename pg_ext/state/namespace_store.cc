@@ -97,7 +97,10 @@ NamespaceRule settle_namespace_rule(std::string_view ns) {
 }
 
 void lock_namespace_rules() {
-  hold_table_for(relations().ns.table, ExclusiveLock, settings.commit_wait);
+  LOCKTAG tag;
+  SET_LOCKTAG_RELATION(tag, MyDatabaseId, relations().ns.table);
+  hold_exclusive_in_attempts(tag);
+  AcceptInvalidationMessages();  // Another change may have committed during the wait.
 }
 
 void write_namespace_rule(std::string_view ns, const NamespaceRule& rule, std::string_view space) {

@@ -269,6 +269,20 @@ def test_a_promoted_standby(primary):
         replica.stop()
 
 
+def test_the_first_campaign_after_a_promotion_reports_the_restarted_lease(primary):
+    campaign = f"SELECT fence_campaign('orders', 'aged', '{{}}', {60 * MINUTE})".format
+    primary.execute(APP, campaign(A))
+    primary.execute(INSTALLER, "UPDATE fence_internal.lease"
+                               " SET renewed_at = now() - interval '30 min' WHERE key = 'aged'")
+    replica = Replica(primary.server, "successor", 5434).start()
+    try:
+        replica.promote()
+        polled = Database(primary.server, port=replica.port).ask(APP, campaign(B))
+        assert polled["remaining_ms"] > 30 * MINUTE
+    finally:
+        replica.stop()
+
+
 def test_a_crash_keeps_every_change_of_ownership_and_each_lease(primary):
     server = primary.server
     primary.execute(INSTALLER, "CREATE TABLE control(n int); SELECT fence_purge('orders', 0)")

@@ -96,6 +96,8 @@ def test_behind_a_paused_sweep_only_the_floor_is_waited_for(scene):
     assert sweep(scene) == 0
     abandon(scene, "later")
     assert scene.run(scene.installer, SWEEP) == "55P03"
+    assert Background(scene.run, scene.installer, "SELECT fence.fence_depose({key}, 'later')",
+                      "SELECT fence.fence_purge({key}, 0)").get() == "55P03"
     paused.commit()
     assert sweep(scene) == 1
 

@@ -1,6 +1,7 @@
 """Callers of fence_acquire that wait behind one another."""
 import pytest
 from scene import Background, wait_until
+from wire import Wire, query
 
 EDITION = "sql"
 CAMPAIGN = "SELECT fence.fence_campaign('n', {key}, {writer}, 3600000)"
@@ -102,3 +103,25 @@ def test_blocked_waiters_keep_their_order_and_read_pg_locks_only_when_woken(scen
     assert scene.ask("SELECT coalesce(sum(calls), 0) FROM pg_stat_xact_user_functions"
                      " WHERE funcname = 'earlier_ticket'", by=last.session) <= 1
     assert served(scene, *waiters) == [2, 3, 4, 5, 6]
+
+
+@pytest.mark.parametrize("due_ms, owed", [("NULL", 1), (0, 0)], ids=["first call", "later call"])
+def test_the_notices_of_a_long_wait_come_far_apart(scene, due_ms, owed):
+    """They would otherwise fill the socket of a client that has stopped reading, whose session
+    would then never leave the queue. The call is that of fence_acquire after an hour."""
+    notices = []
+    scene.observer.add_notice_handler(notices.append)
+    assert scene.run(scene.observer, f"""SELECT fence_internal.acquire(current_user, 'n', {{key}},
+        0, 3602500, now() - interval '1 hour', {due_ms})""") == "ZF016"
+    assert len(notices) <= owed
+
+
+@pytest.mark.parametrize("waited", ["0", "1 hour"])
+def test_a_waiter_whose_client_has_gone_does_not_get_the_key(scene, sql_server, waited):
+    wire = Wire(sql_server)
+    wire.send(query(scene.fill(f"""SELECT fence_internal.acquire(current_user, 'n', {{key}},
+        3600000, 7200000, now() - interval '{waited}', 0)""")))
+    wait_until(lambda: scene.ask(
+        "SELECT count(*) FROM pg_locks WHERE pid = %s AND objsubid = 2", wire.pid))
+    wire.close()
+    assert served(scene, Waiter(scene)) == [2]

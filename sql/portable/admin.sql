@@ -134,9 +134,10 @@ BEGIN
     highest := greatest(highest, me.epoch);
     purged := purged + 1;
   END LOOP;
-  INSERT INTO fence_internal.namespace AS n SELECT ns, highest WHERE purged > 0
-  ON CONFLICT ON CONSTRAINT namespace_pkey DO UPDATE SET floor = greatest(n.floor, excluded.floor);
-  PERFORM fence_internal.forbid_prepare() WHERE purged > 0;
+  IF purged > 0 THEN
+    PERFORM fence_internal.raise_floor(ns, highest, fence_internal.lock_wait_ms()),
+      fence_internal.forbid_prepare();
+  END IF;
   RETURN purged;
 EXCEPTION WHEN OTHERS THEN  -- see keep_lock
   RAISE;

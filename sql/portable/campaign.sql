@@ -66,12 +66,12 @@ BEGIN
     r := fence_internal.read_record(me);
   END IF;
   asserted := fence_internal.own_assertion(me);
-  left_ms := fence_internal.lease_left_ms(r);
   IF r.site IS DISTINCT FROM fence_internal.site() THEN
     PERFORM fence_internal.check_home(me.ns);
     missed_ms := nullif(fence_internal.missed_ms(r), 0);
-    left_ms := greatest(left_ms, missed_ms);
   END IF;
+  -- This follows check_home, which restarts the leases after a promotion.
+  left_ms := greatest(fence_internal.lease_left_ms(r), missed_ms);
   owns := (r.writer = me.writer AND r.deleted_at IS NULL AND r.site = fence_internal.site()) IS TRUE
     AND asserted.released IS NOT TRUE;
   -- With another session's open claim, the commit of the renewal would have to wait.

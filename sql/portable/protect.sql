@@ -245,17 +245,32 @@ CREATE FUNCTION fence_internal.tree(root regclass) RETURNS SETOF pg_class STABLE
   WHERE c.oid = ANY (root::oid || ARRAY(SELECT t.relid::oid FROM pg_partition_tree(root) AS t))
 $$;
 
+-- Runs statements that lock an application's table. The table's writers wait behind them, so they
+-- get a lock timeout if the caller has none.
+-- [PUBLIC may execute] It has only its caller's privileges.
+CREATE FUNCTION fence_internal.with_lock_timeout(statements text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  callers_timeout text := current_setting('lock_timeout');
+BEGIN
+  PERFORM set_config('lock_timeout',
+    coalesce(nullif(callers_timeout, '0'), '@table_wait_ms'), true);
+  EXECUTE statements;
+  PERFORM set_config('lock_timeout', callers_timeout, true);
+EXCEPTION WHEN lock_not_available THEN
+  RAISE lock_not_available USING MESSAGE = SQLERRM,
+    HINT = 'repeat the call when the transactions that use the table have ended, or set'
+      ' lock_timeout to wait longer';
+END $$;
+
 -- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.drop_triggers(root regclass) RETURNS boolean LANGUAGE plpgsql AS $$
-DECLARE
-  statement text;
 BEGIN
-  FOR statement IN SELECT format('DROP TRIGGER %I ON %s', g.tgname, g.tgrelid::regclass)
-    FROM fence_internal.tree(root) AS c JOIN pg_trigger AS g ON g.tgrelid = c.oid
-    WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc AND g.tgparentid = 0
-  LOOP
-    EXECUTE statement;
-  END LOOP;
+  PERFORM fence_internal.with_lock_timeout(
+    string_agg(format('DROP TRIGGER %I ON %s', g.tgname, g.tgrelid::regclass), ';'))
+  FROM fence_internal.tree(root) AS c JOIN pg_trigger AS g ON g.tgrelid = c.oid
+  WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc AND g.tgparentid = 0
+  HAVING count(*) > 0;
   RETURN FOUND;
 END $$;
 
@@ -295,7 +310,9 @@ BEGIN
   PERFORM fence_internal.require_protection(root);
   -- It excludes a second call, but no reader or writer.
   EXECUTE format('LOCK ONLY %s IN SHARE UPDATE EXCLUSIVE MODE', root);
-  PERFORM fence_internal.guard_truncate(c.oid, p.namespace, p.key, p.subscriber)
+  PERFORM fence_internal.with_lock_timeout(
+      format('LOCK ONLY %s IN SHARE ROW EXCLUSIVE MODE', c.oid::regclass)),
+    fence_internal.guard_truncate(c.oid, p.namespace, p.key, p.subscriber)
   FROM fence_internal.own_protection(root) AS p, fence_internal.tree(p.relation) AS c
   WHERE c.oid <> root AND c.relkind <> 'f' AND NOT EXISTS (
     SELECT FROM pg_trigger AS g WHERE (g.tgrelid, g.tgname) = (c.oid, 'fence_truncate'));
@@ -360,8 +377,8 @@ BEGIN
   -- first, because upgrading a weaker one could deadlock.
   IF fence_internal.table_fault(relation) IS NULL THEN
     earlier := fence_internal.own_protection(relation);
-    EXECUTE format('LOCK %s IN %s EXCLUSIVE MODE', relation,
-      CASE WHEN earlier.relation IS NULL THEN 'SHARE ROW' ELSE 'ACCESS' END);
+    PERFORM fence_internal.with_lock_timeout(format('LOCK %s IN %s EXCLUSIVE MODE', relation,
+      CASE WHEN earlier.relation IS NULL THEN 'SHARE ROW' ELSE 'ACCESS' END));
     earlier := fence_internal.own_protection(relation);
   END IF;
   fault := coalesce(fence_internal.table_fault(relation),

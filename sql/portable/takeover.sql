@@ -121,6 +121,12 @@ RETURN greatest(wait_ms,
     CASE left_ms WHEN 0 THEN fence_internal.setting_ms('evict_after') + 300 END)
   - fence_internal.ms_since(began);
 
+-- How many notices a waiter owes its client by now: at first one a second, and later one for each
+-- tenth of the time waited. The 95 of a day fit into the socket of a client that has stopped
+-- reading. A full socket would block the waiter, and with it the key's queue.
+CREATE FUNCTION fence_internal.notices_due(began timestamptz) RETURNS integer LANGUAGE sql
+RETURN floor(ln(1 + greatest(fence_internal.ms_since(began), 0) / 1e4::float8) / ln(1.1::float8));
+
 -- Waits for the caller's turn, locks the key, and evicts its holders. Returns its record, and the
 -- rest of that eviction. Behind a claim that the installer cannot evict, it returns that instead,
 -- and has not locked the key. The wrapper then calls again, with the due_ms of its own attempt.
@@ -131,7 +137,7 @@ CREATE FUNCTION fence_internal.await_turn(me fence_internal.claimant, lease_ms b
 LANGUAGE plpgsql AS $$
 DECLARE
   arrival timestamptz := clock_timestamp();
-  told timestamptz := arrival;
+  told integer := 0;
   free_since timestamptz;
   patience_ms bigint := 1;
   missed_ms bigint := 0;
@@ -150,7 +156,7 @@ BEGIN
     INTO ticket, ahead FROM fence_internal.lock AS l WHERE l.pid = pg_backend_pid();
     free_since := began;
     patience_ms := fence_internal.patience_ms(began, wait_ms, 0);
-    RAISE NOTICE 'fence_acquire is waiting for the key';
+    told := fence_internal.notices_due(began);
   END IF;
   LOOP
     r := fence_internal.read_record(me);
@@ -201,11 +207,6 @@ BEGIN
     ELSIF ticket IS NULL THEN
       ticket := fence_internal.take_ticket(me);
       blocks := ticket > 1 AND rest IS NULL AND NOT fence_internal.may_block_owner();
-    ELSIF fence_internal.ms_since(told) >= 1000 THEN
-      -- Only a failed send tells a function that its client has gone. Such a waiter would keep the
-      -- key idle for a whole lease.
-      RAISE NOTICE 'fence_acquire is waiting for the key';
-      told := clock_timestamp();
     END IF;
     IF coalesce(ahead, 0) = 0 THEN
       PERFORM pg_advisory_xact_lock_shared(fence_internal.turn_lock(me.ns, me.key));
@@ -224,6 +225,12 @@ BEGIN
       earlier := NULL;
       polls_since := clock_timestamp();
     END IF;
+    -- Only a failed send tells a function that its client has gone. Such a waiter would keep the
+    -- key idle for a whole lease.
+    IF fence_internal.notices_due(began) > told THEN
+      RAISE NOTICE 'fence_acquire is waiting for the key';
+      told := fence_internal.notices_due(began);
+    END IF;
     IF blocks THEN
       PERFORM fence_internal.check_statement_timeout(began);
     END IF;
@@ -234,6 +241,11 @@ BEGIN
   END LOOP;
   IF ticket IS NOT NULL THEN
     RAISE NOTICE 'fence_acquire has finished waiting for the key';
+    -- The notice before this one may be minutes old. If the client has gone since, its host needs a
+    -- moment to reset the connection, so that the next notice fails.
+    IF fence_internal.ms_since(began) > 10000 THEN
+      PERFORM pg_sleep(0.01);
+    END IF;
   END IF;
 
   locked := true;

@@ -5,6 +5,7 @@ IF installed <> ALL ('{@RELEASES}') THEN
     installed USING ERRCODE = 'ZF012',
     HINT = 'use the script of that version or of a later one';
 END IF;
+\ir ../pg/admin/begin-upgrade.sql
 DECLARE
   -- Functions and comments are always replaced. Replacing anything else would wait for its users,
   -- so each other definition runs only if this is below the release in which it last changed.
@@ -53,3 +54,4 @@ END IF;
 
 \ir ../../migrations/portable/after.sql
 END;
+\ir ../pg/admin/end-upgrade.sql

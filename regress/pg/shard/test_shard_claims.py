@@ -226,10 +226,11 @@ def test_a_namespace_is_bound_after_the_claims_under_way(scene, server, space):
     writer, _ = space.register()
     scene.observer.execute("SELECT set_config('fence.commit_wait', '20s', false)")
     hung = Wire(server)
-    suspend(hung, space.claim_sql("old", 40, owner(7)))
+    claims = '[{"key": "old", "epoch": 40}, {"key": "other", "epoch": 1}]'
+    suspend(hung, f"SELECT fence.oplog_metadata_upsert_many('{space.name}', '{claims}', '{owner(7)}')->0->>'last'")
     binding = Background(space.bind)
     watcher = scene.connect()
-    wait_until(lambda: watcher.execute("SELECT count(*) FROM pg_locks WHERE NOT granted").fetchone()[0])
+    wait_until(lambda: watcher.execute("SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Extension'").fetchone()[0])
     hung.send(SYNC)
     hung.answers()
     assert binding.get() == ""

@@ -1,0 +1,257 @@
+"""Every later request waits behind one that is in a lock's queue, so no administrator's call may
+stay there. docs/internals/locks.md lists the locks."""
+import contextlib
+import subprocess
+import sys
+import time
+
+import pytest
+import release
+import variant
+from pg.installation import Installation
+from pgserver import TOP
+from program import LONGEST, Program, wait_until
+from scene import Background, owner
+from sql_edition import SqlServer
+
+EACH_EDITION = pytest.mark.parametrize("edition", ["extension", "sql"])
+SWEEP = "SELECT (fence_sweep('n', 0, NULL)->>'removed')::int"
+PURGE = "SELECT fence_purge('n', 0)"
+PAUSE = "pg_advisory_xact_lock_shared(1)"
+JOB = f"fence_once('n', 'job', '{owner(1)}', 1)"
+CLAIM = f"oplog_metadata_upsert('n', 'job', 1, '{owner(1)}')"
+CLAIMS = f"""oplog_metadata_upsert_many('n',
+    '[{{"key": "a", "epoch": 1}}, {{"key": "b", "epoch": 1}}]', '{owner(1)}')"""
+GRANT = f"delegation_grant('n', 'job', '{owner(1)}', 60000, 30000)"
+MEMBERS = """
+import sys, fencedb, psycopg
+
+def work(shard):
+    shard.wait_for_stop(3600)
+    print("lost", flush=True)
+
+for name in "abc":
+    session = fencedb.Session(lambda: psycopg.connect(sys.argv[1]), lease=10)
+    fleet = session.join(name, 1, work, warmup=0)
+fleet.wait()
+"""
+
+
+class Database(Installation):
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.exits = contextlib.ExitStack()
+        self.observer = self.connect()
+
+    def connect(self, **options):
+        session = self.server.connect(dbname=self.database, options="-c search_path=public,fence",
+                                      **options)
+        self.exits.callback(session.close)
+        return session
+
+    def ask(self, sql, by=None):
+        return (by or self.observer).execute(sql).fetchone()[0]
+
+    def start(self, sql, waits_for="Lock"):
+        """Returns once the statement has that type of wait event."""
+        session = self.connect()
+        event = ("SELECT wait_event_type FROM pg_stat_activity"
+                 f" WHERE pid = {session.info.backend_pid}")
+        call = Background(lambda: session.execute(sql) and "done")
+        wait_until(lambda: call.done() or self.ask(event) == waits_for)
+        assert not call.done(), call.error
+        return call
+
+    def pause_after(self, call, statement="CALL job()"):
+        """Starts an autocommit statement that makes the call, and then works until resume()."""
+        body = f"$$ BEGIN PERFORM {call}; INSERT INTO report VALUES (1); PERFORM {PAUSE}; END $$"
+        self.observer.execute(f"CREATE TABLE report(n int); SELECT pg_advisory_lock(1);"
+                              f" CREATE PROCEDURE job() LANGUAGE plpgsql AS {body}")
+        return self.start(statement.format(body=body, call=call))
+
+    def resume(self):
+        self.ask("SELECT pg_advisory_unlock(1)")
+
+    def leave_old_key(self):
+        self.ask(f"SELECT oplog_metadata_upsert('n', 'old', 7, '{owner(7)}')")
+        self.ask("SELECT fence_depose('n', 'old')")
+
+    @contextlib.contextmanager
+    def dump(self):
+        """A pg_dump that has read the schema, and cannot finish because its pipe is full."""
+        self.observer.execute("CREATE TABLE ballast AS SELECT repeat('x', 1000000)")
+        with subprocess.Popen([self.server.bindir / "pg_dump", self.database],
+                              env=self.server.environment(), stdout=subprocess.PIPE) as dump:
+            assert dump.stdout.read(1)
+            yield
+            dump.stdout.read()
+        assert dump.returncode == 0
+
+
+@pytest.fixture(name="server", scope="module")
+def server_for_both_editions():
+    with SqlServer(extension=True) as server:
+        yield server
+
+
+@pytest.fixture
+def version():
+    return None
+
+
+@pytest.fixture
+def db(server, edition, version):
+    with contextlib.ExitStack() as exits, server.database(install=False) as name:
+        database = Database(server, name, edition)
+        exits.enter_context(database.exits)
+        database.install(version)
+        yield database
+
+
+@pytest.mark.parametrize("edition, call, statement, removal", [
+    ("extension", JOB, "CALL job()", SWEEP),
+    ("extension", CLAIM, "DO {body}", PURGE),
+    pytest.param("extension", CLAIM, f"SELECT {{call}}, {PAUSE}", SWEEP, marks=pytest.mark.long),
+    pytest.param("sql", JOB, "CALL job()", SWEEP, marks=pytest.mark.long),
+    pytest.param("sql", CLAIM, "DO {body}", PURGE, marks=pytest.mark.long)],
+    ids=["call", "do", "select", "sql-call", "sql-do"])
+def test_the_floor_rises_beside_a_statement_that_has_claimed(db, call, statement, removal):
+    db.leave_old_key()
+    job = db.pause_after(call, statement)
+    assert db.ask(removal) == 1
+    db.resume()
+    assert job.get() == "done"
+    # The key was claimed before the floor rose, so its lower epoch holds.
+    assert db.ask(f"SELECT fence_check('n', 'job', 1, '{owner(1)}')")
+    assert db.ask("SELECT fence_acquire('n', 'old', 0)->>'epoch'") == "8"
+
+
+@pytest.mark.parametrize("rule", ["'unfenced'", "'required', shard_space => 's'"])
+def test_a_procedure_cannot_commit_a_claim_that_a_new_rule_has_overtaken(db, rule):
+    db.ask("SELECT shard_space_create('s', 4)")
+    job = db.pause_after(JOB)
+    db.ask(f"SELECT fence_namespace_set('n', {rule})")
+    db.resume()
+    assert job.get() == "ZF012"
+    assert db.ask("SELECT count(*) FROM report") == db.ask("SELECT count(*) FROM oplog_status") == 0
+
+
+@pytest.mark.parametrize("statement", [f"DO $$ BEGIN PERFORM {CLAIM}; END $$",
+                                       f"BEGIN; SELECT {CLAIM}; COMMIT"], ids=["do", "block"])
+def test_a_claim_cannot_commit_if_its_namespace_is_bound_while_it_writes(db, statement):
+    db.ask("SELECT shard_space_create('s', 4)")
+    blocker = db.connect()
+    with blocker.transaction():
+        blocker.execute("LOCK fence_internal.record IN SHARE MODE")
+        claim = db.start(statement)
+        db.ask("SELECT fence_namespace_set('n', 'required', shard_space => 's')")
+    assert claim.get() == "ZF012"
+
+
+@pytest.mark.parametrize("call, change", [
+    pytest.param(CLAIMS, SWEEP, id="sweep", marks=pytest.mark.every_build),
+    pytest.param(GRANT, PURGE, id="purge", marks=pytest.mark.long),
+    pytest.param(GRANT, "SELECT delegation_scope_set('files', 'external')", id="scope")])
+def test_a_change_waits_for_a_slow_statement_outside_the_queue(db, call, change):
+    db.leave_old_key()
+    db.ask(f"SELECT {GRANT}")  # A database's first grant blocks the others until it commits.
+    job = db.pause_after(call)
+    for limit in "lock_timeout", "fence.commit_wait":
+        hasty = db.connect()
+        hasty.execute(f"SET fence.commit_wait = '1h'; SET {limit} = 300")
+        assert Background(hasty.execute, change).get() == "55P03"
+    db.observer.execute(f"ALTER DATABASE {db.database} SET fence.commit_wait = '1h'")
+    changing = db.start(change, waits_for="Extension")
+    db.ask("SELECT fence_acquire('n', 'healthy', 60000)")
+    db.ask(f"SELECT delegation_grant('n', 'healthy', '{owner(2)}', 60000, 30000)")
+    db.resume()
+    assert (job.get(), changing.get()) == ("done", "done")
+
+
+@pytest.mark.parametrize("edition, version", [
+    pytest.param(edition, version, marks=() if version == "0.5.0" else pytest.mark.long)
+    for edition, first in [("extension", 0), ("sql", 1)] for version in release.VERSIONS[first:5]])
+def test_an_upgrade_that_meets_a_dump_gives_up(db, edition):
+    script = db.server.script.read_text() if edition == "sql" else "ALTER EXTENSION fence UPDATE"
+    session = db.connect(user=db.installer)
+    with db.dump():
+        for setting, limit in ("50ms", "50ms"), ("0", "2s"):
+            session.execute(f"SET lock_timeout = '{setting}'")
+            upgrade = Background(session.execute, script)
+            assert upgrade.get() == "55P03"
+            assert f"lock timeout of {limit}" in upgrade.error.diag.message_primary
+            assert "repeat the upgrade" in upgrade.error.diag.message_hint
+    with session.transaction():
+        session.execute(script)
+        assert db.ask("SHOW lock_timeout", by=session) == "0"
+
+
+@pytest.mark.long
+@EACH_EDITION
+@pytest.mark.parametrize("version", release.VERSIONS[-1:])
+def test_an_upgrade_gives_up_behind_an_open_grant(db):
+    with db.observer.transaction():
+        db.ask("SELECT fence_grant_reader('app')")
+        assert Background(db.upgrade).get() == "55P03"
+    db.upgrade()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("edition, version", [("sql", "0.5.0")])
+def test_the_command_says_to_repeat_the_upgrade(db):
+    command = [variant.built("client/fence"), "install", "--edition", "sql", "--url",
+               db.server.url(user=db.installer, dbname=db.database)]
+    with db.dump():
+        done = subprocess.run(command, capture_output=True, text=True, timeout=LONGEST)
+    assert done.returncode != 0 and "repeat the upgrade" in done.stderr
+    subprocess.run(command, check=True)
+
+
+@pytest.mark.long
+@EACH_EDITION
+@pytest.mark.parametrize("removal, version", [(SWEEP, None), (PURGE, None), (None, "0.5.0")],
+                         ids=["sweep", "purge", "upgrade"])
+def test_members_keep_their_keys_and_their_connections(db, removal):
+    db.leave_old_key()
+    members = Program([sys.executable, "-c", MEMBERS,
+                       db.server.dsn(dbname=db.database, application_name="member")],
+                      environment={"PYTHONPATH": f"{TOP}/client/python"})
+    db.exits.callback(members.kill)
+    owners = ("SELECT ARRAY(SELECT (namespace, key, epoch)::text FROM fence_leases"
+              " WHERE namespace <> 'n' ORDER BY 1)")
+    connections = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'member'"
+    wait_until(lambda: len(db.ask(owners)) == 6)  # Each has a shard and a key of its own.
+    before = db.ask(owners)
+    db.pause_after(JOB)
+    with db.dump():
+        call = Background(db.ask, removal, db.connect()) if removal else Background(db.upgrade)
+        for _ in range(100):  # That takes two and a half leases.
+            time.sleep(0.25)
+            assert db.ask(owners) == before and "lost" not in members.said()
+            assert db.ask(connections) <= 9  # Each has two, and may be replacing one.
+        assert call.get() == (1 if removal else "55P03")
+
+
+@EACH_EDITION
+def test_a_change_of_protection_gives_up_behind_an_open_writer(db):
+    protect = "fence_protect('{}', 'n', key => 'k')"
+    changes = {"new": protect, "again": protect, "ended": "fence_unprotect('{}')",
+               "warns": "fence_protect_mode('{}', 'warn')",
+               "opens": "fence_protect_columns('{}', NULL, 'anyone')"}
+    for table in [*changes, "patient"]:
+        db.observer.execute(f"CREATE TABLE {table}(n int) PARTITION BY LIST (n);"
+                            f" CREATE TABLE {table}_part PARTITION OF {table} DEFAULT")
+        if table != "new":
+            db.ask(f"SELECT {protect.format(table)}")
+    writer = db.connect()
+    with writer.transaction():
+        writer.execute("LOCK new, again_part, ended, warns_part, opens, patient"
+                       " IN ROW EXCLUSIVE MODE")
+        patient = db.start("SET lock_timeout = '1h'; SELECT fence_unprotect('patient')")
+        for call in [Background(db.ask, f"SELECT {change.format(table)}", db.connect())
+                     for table, change in changes.items()]:
+            assert call.get() == "55P03" and "repeat the call" in call.error.diag.message_hint
+    assert patient.get() == "done"
+    with db.observer.transaction():
+        db.ask(f"SELECT {protect.format('new')}")
+        assert db.ask("SHOW lock_timeout") == "0"
