@@ -178,7 +178,7 @@ void ClaimScope::unlock_domain() const {
 // A transaction that goes on leaves the rules unlocked, and its commit checks them. The space is
 // noted now, because the namespace can be bound while the record is being written.
 NamespaceRule ClaimScope::settle_rule(std::string_view ns) {
-  if (goes_on() && layer(Layer::only_its_key)) {
+  if (goes_on() && !is_past_commit_check() && layer(Layer::only_its_key)) {
     AcceptInvalidationMessages();  // a purge of this key may have raised the floor during the wait
   } else {
     settle_rules();
