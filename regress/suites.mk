@@ -72,10 +72,10 @@ RUN_PART = $(call pytest,tests) --part=$(THIS_PART)
 built:
 	@scripts/deps check
 	@$(QUIETLY) $(BUILD)/obj/fence.sql.inc node-pg
-	@$(QUIETLY) client-built sqlite pg sql-edition clients $(addprefix $(BUILD)/regress/,sqlite core scene_actor)
+	@$(QUIETLY) client-built sqlite pg sql-edition clients $(addprefix $(BUILD)/regress/,core scene_actor)
 
 all-built: built
-	@$(QUIETLY) node-modules $(addprefix $(BUILD)/,regress/client regress/actor bench/load) examples
+	@$(QUIETLY) node-modules $(addprefix $(BUILD)/,regress/sqlite regress/client regress/actor bench/load) examples
 
 # 77: there is no Node or no registry, and the tests that need them are skipped.
 node-modules node-pg:
@@ -248,7 +248,7 @@ part-threads: all-built
 VALGRIND := valgrind --quiet --error-exitcode=1 --leak-check=full \
   --errors-for-leak-kinds=definite,indirect --show-leak-kinds=definite,indirect
 part-valgrind: export GTEST_UNDER := $(VALGRIND)
-part-valgrind: built
+part-valgrind: all-built
 	@$(call pytest,valgrind) --timeout=0 -m 'gtest and not plain_build' regress/sqlite
 
 # The libraries come out of the packages. Only Windows and Linux can be run here.

@@ -32,7 +32,7 @@ def results(request, server, tmp_path_factory):
 
 
 def case(path):
-    """A spec has its marks in a line `# marks: NAME…`, which isolationtester does not print."""
+    """A spec has its marks in a line like `# marks: quick`, which isolationtester omits."""
     lines = re.findall(r"^# marks: (.+)$", path.read_text(), re.MULTILINE)
     return pytest.param(path, id=f"{path.parent.name}/{path.stem}",
                         marks=[getattr(pytest.mark, name) for name in " ".join(lines).split()])

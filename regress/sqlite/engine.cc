@@ -1,6 +1,5 @@
 // In every program that tests the extension (hence no _test in the name): which
 // SQLite is it that the tests ran with?
-// marks: quick
 #include <cstdlib>
 
 #include "regress/sqlite/harness.h"

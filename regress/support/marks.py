@@ -38,7 +38,7 @@ ONLY_DEBIANS_SERVER = (
     "*/test_doctor.py::test_setting_that_takes_a_restart")
 # These parts read only the files that name their marks. Collecting all would take each worker
 # 12 s, and the other builds lack some of what the other files import.
-WORDS = {"quick": "quick", "mutants": "mutants",
+WORDS = {"quick": r"\bquick\b", "mutants": "mutants",
          **dict.fromkeys(("asserts", "pg18"), "every_build|needs_server"),
          **dict.fromkeys(("newest", "oldest"), r"mark\.newest")}
 SUITES = Path(__file__).parents[1]
@@ -124,15 +124,17 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> Optio
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     parts = {item: parts_of(item) for item in items}
-    for path, part in {(item.path, part) for item in items for part in parts[item]}:
-        if not may_hold(path, part):
-            raise pytest.UsageError(f"the part {part} would miss {path}; name its mark in the file")
     if wanted := set(config.option.part):
         config.hook.pytest_deselected(items=[item for item in items if not parts[item] & wanted])
         items[:] = [item for item in items if parts[item] & wanted]
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:
-    if path := session.config.option.write_parts:
-        path.write_text("".join(f"{part}\t{item.nodeid}\n" for item in session.items
-                                for part in sorted(parts_of(item))))
+    if not (listing := session.config.option.write_parts):
+        return
+    runs = [(part, item) for item in session.items for part in sorted(parts_of(item))]
+    listing.write_text("".join(f"{part}\t{item.nodeid}\n" for part, item in runs))
+    # test_gate.py lists every test. In a worker of xdist, this error's text would be lost.
+    for part, path in {(part, item.path) for part, item in runs}:
+        if not may_hold(path, part):
+            raise pytest.UsageError(f"the part {part} would miss {path}; name its mark in the file")

@@ -1,6 +1,5 @@
 // fence_anchor() and min_generation: an application notices that the whole file went back
 // in time.
-// marks: quick
 #include "regress/sqlite/counting_vfs.h"
 #include "regress/sqlite/verified_file.h"
 

@@ -1,6 +1,5 @@
 // A file of format 1 is served as it is, and as it was before it was upgraded: every call
 // answers what it answered then.
-// marks: quick
 #include "regress/sqlite/old_file.h"
 
 namespace fence::test {

@@ -1,5 +1,4 @@
 // fence_install(), and what the installed file survives.
-// marks: quick
 #include "regress/sqlite/owned_log.h"
 
 namespace fence::test {

@@ -1,6 +1,5 @@
 // Files of earlier formats know no record locks until fence_install() has brought them to this one;
 // what they hold stays.
-// marks: quick
 #include "regress/sqlite/lock_calls.h"
 #include "regress/sqlite/old_file.h"
 

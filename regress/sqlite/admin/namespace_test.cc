@@ -1,5 +1,4 @@
 // fence_namespace_set, fence_purge and fence_reset: SQLite's types, tampering, other connections.
-// marks: quick
 #include "regress/sqlite/key_calls.h"
 #include "regress/sqlite/shard_calls.h"
 

@@ -1,7 +1,7 @@
 // Two copies of SQLite in one process, as where a package brings its own: calls of one must never
 // go to the other.
 // It needs RTLD_DEEPBIND, which AddressSanitizer forbids.
-// marks: quick plain_build
+// marks: plain_build
 #include <dlfcn.h>
 
 #include <filesystem>

@@ -1,6 +1,5 @@
 // Limits of the connection (sqlite3_limit) as SQLite's own advice has them for programs that
 // run SQL of others: Fence's calls work, and the limits stay as they are.
-// marks: quick
 #include "regress/sqlite/verified_file.h"
 
 namespace fence::test {

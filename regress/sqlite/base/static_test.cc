@@ -1,6 +1,5 @@
 // The static library, as a C program of somebody else links it: no C++ run time,
 // no extension loading.
-// marks: quick
 #include <cstdio>
 #include <filesystem>
 

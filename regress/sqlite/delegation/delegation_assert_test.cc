@@ -1,6 +1,5 @@
 // delegation_assert, and tables that are protected by delegation or any: what opens a row, for how
 // long, and what a transaction may still commit. R-numbers are those of the scenarios.
-// marks: quick
 #include "regress/sqlite/lock_calls.h"
 
 namespace fence::test {

@@ -1,6 +1,5 @@
 // What calls about record locks refuse of their arguments, and how many delegations there may be.
 // R-numbers are those of the scenarios.
-// marks: quick
 #include "regress/sqlite/lock_calls.h"
 
 namespace fence::test {

@@ -1,6 +1,5 @@
 // delegation_grant, delegation_renew, delegation_recall, delegation_release and memberships: who
 // has a key, by which token and for how long. R-numbers are those of the scenarios.
-// marks: quick
 #include "regress/sqlite/lock_calls.h"
 
 namespace fence::test {

@@ -1,6 +1,5 @@
 // Waiting for a record lock, on one connection: what a cancelled wait leaves behind, and whose turn
 // it is. Between processes: test_delegation_processes.py.
-// marks: quick
 #include "regress/sqlite/failing_memory.h"
 #include "regress/sqlite/lock_calls.h"
 

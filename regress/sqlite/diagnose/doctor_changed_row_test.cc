@@ -1,6 +1,5 @@
 // What fence_doctor says of rows of Fence's own tables that somebody else has changed: of
 // protected tables and of namespaces. Whatever it prints must run.
-// marks: quick
 #include "regress/sqlite/doctor_case.h"
 #include "regress/sqlite/shard_calls.h"
 

@@ -1,6 +1,5 @@
 // M13. Fence acts on main. A fenced file that is attached can be read; writing to
 // it is refused, and no call reaches it.
-// marks: quick
 #include "regress/sqlite/harness.h"
 
 namespace fence::test {

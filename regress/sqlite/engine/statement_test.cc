@@ -1,6 +1,5 @@
 // A call of Fence as a part of a larger statement: what is refused there undoes
 // the whole statement, whatever its conflict clause says.
-// marks: quick
 #include "regress/sqlite/transaction.h"
 
 namespace fence::test {

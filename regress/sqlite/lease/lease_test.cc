@@ -44,7 +44,6 @@ class Lease : public LockTest {
   }
 };
 
-// marks: quick
 TEST_F(Lease, keeps_others_out_until_it_expires_and_never_stops_its_owner) {
   clock_ahead_ms += hour - 1;
   EXPECT_EQ(detail(db.exec(acquire()), "remaining_ms"), "1");
@@ -60,7 +59,6 @@ TEST_F(Lease, keeps_others_out_until_it_expires_and_never_stops_its_owner) {
   EXPECT_EQ(member(acquire(), "epoch"), "2");
 }
 
-// marks: quick
 TEST_F(Lease, runs_its_full_length_again_from_when_a_new_boot_is_noticed) {
   const std::string name = copy();
   clock_ahead_ms += 2 * hour;
@@ -79,7 +77,6 @@ TEST_F(Lease, runs_its_full_length_again_from_when_a_new_boot_is_noticed) {
   EXPECT_OK(other, acquire());
 }
 
-// marks: quick
 TEST_F(Lease, expires_after_a_new_boot_that_no_caller_can_record) {
   std::timespec uptime{};
   clock_gettime(CLOCK_BOOTTIME, &uptime);
@@ -95,7 +92,6 @@ TEST_F(Lease, expires_after_a_new_boot_that_no_caller_can_record) {
 }
 
 // The clock stands still, so a wait would never end.
-// marks: quick
 TEST_F(Lease, is_not_waited_for_by_a_caller_that_could_not_see_a_release) {
   const std::string wait = acquire(", 0, 1000");
   for (const std::string begin : {"BEGIN IMMEDIATE", "BEGIN; SELECT * FROM oplog_status"}) {
@@ -109,14 +105,12 @@ TEST_F(Lease, is_not_waited_for_by_a_caller_that_could_not_see_a_release) {
   ASSERT_OK(db, "COMMIT");
 }
 
-// marks: quick
 TEST_F(Lease, a_wait_in_a_transaction_can_be_interrupted_and_leaves_the_queue) {
   ASSERT_OK(db, "PRAGMA journal_mode = WAL");
   interrupt_wait("BEGIN");
   EXPECT_EQ(db.value("SELECT count(*) FROM fence_waiter_v1"), "0");
 }
 
-// marks: quick
 TEST_F(Lease, a_killed_waiter_keeps_its_turn_for_a_second_and_is_no_waiter_for_a_delegation) {
   ASSERT_OK(db, "PRAGMA journal_mode = WAL");
   const std::string lock = "SELECT delegation_grant('n', 'k', " + quoted(w2) + ", 30000, 0)";
@@ -133,7 +127,6 @@ TEST_F(Lease, a_killed_waiter_keeps_its_turn_for_a_second_and_is_no_waiter_for_a
   EXPECT_OK(next, acquire());
 }
 
-// marks: quick
 TEST_F(Lease, max_waiters_does_not_apply) {
   ASSERT_OK(db, "PRAGMA journal_mode = WAL; SELECT fence_config('max_waiters', 1)");
   interrupt_wait("");
@@ -143,7 +136,6 @@ TEST_F(Lease, max_waiters_does_not_apply) {
   EXPECT_EQ(outcome(acquire(", 0, 50")), "ZF016");
 }
 
-// marks: quick
 TEST_F(Lease, a_place_that_a_rollback_brings_back_gets_nobody_refused) {
   ASSERT_OK(db, "PRAGMA journal_mode = WAL");
   const std::string free = "SELECT fence_acquire('n', 'free', 0";
@@ -156,7 +148,6 @@ TEST_F(Lease, a_place_that_a_rollback_brings_back_gets_nobody_refused) {
   EXPECT_OK(db, free + ")");
 }
 
-// marks: quick
 TEST_F(Lease, that_was_changed_outside_is_reported_until_a_new_owner_has_one) {
   {
     Database thief(path, Setup::plain);
@@ -169,13 +160,11 @@ TEST_F(Lease, that_was_changed_outside_is_reported_until_a_new_owner_has_one) {
   EXPECT_OK(db, script(claim("k", 2, w1), acquire()));
 }
 
-// marks: quick
 TEST_F(Lease, is_deleted_with_its_key) {
   ASSERT_OK(db, del("k", 1));
   EXPECT_EQ(db.value("SELECT count(*) FROM fence_lease_v1"), "0");
 }
 
-// marks: quick
 TEST(LeaseFormat, leases_and_long_keys_need_the_upgrade) {
   const std::string key(1024, 'k');
   const std::string calls[] = {claim(key, 1, w1),
@@ -205,7 +194,6 @@ TEST(LeaseFormat, leases_and_long_keys_need_the_upgrade) {
   }
 }
 
-// marks: quick
 TEST(LeaseMemory, that_runs_out_commits_all_of_a_transaction_or_nothing) {
   FailingMemory memory;
   const TemporaryDirectory directory;

@@ -1,5 +1,4 @@
 // Appends and values: SQLite's types, encodings and limits, and what a call leaves unchanged.
-// marks: quick
 #include "regress/sqlite/key_calls.h"
 
 namespace fence::test {

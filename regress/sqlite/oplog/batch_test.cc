@@ -1,5 +1,4 @@
 // fenced_append_many and fence_blobs: the fast batch (spec 2.1).
-// marks: quick
 #include "regress/sqlite/key_calls.h"
 
 namespace fence::test {

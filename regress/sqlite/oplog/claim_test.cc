@@ -1,5 +1,4 @@
 // Claims and fence_check: JSON that PostgreSQL refuses by itself, snapshots, a file without Fence.
-// marks: quick
 #include "regress/sqlite/owned_log.h"
 
 namespace fence::test {

@@ -1,5 +1,4 @@
 // fenced_publish: a staged log gets its final name, for exactly one of many.
-// marks: quick
 #include <thread>
 
 #include "regress/sqlite/key_calls.h"

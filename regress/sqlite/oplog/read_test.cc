@@ -1,5 +1,4 @@
 // oplog_read, oplog_keys and the views as SQLite's tables: joins, hidden columns, encodings.
-// marks: quick
 #include "regress/sqlite/owned_log.h"
 
 namespace fence::test {

@@ -1,6 +1,5 @@
 // fence_assert takes no lock: a snapshot is enough, since SQLite lets it become a writer's only
 // where nobody has committed since.
-// marks: quick
 #include "regress/sqlite/protected_table.h"
 
 namespace fence::test {

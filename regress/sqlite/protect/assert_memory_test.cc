@@ -1,5 +1,4 @@
 // The key of the row before is remembered. Once its assertion is gone, that opens nothing.
-// marks: quick
 #include "regress/sqlite/protected_table.h"
 
 namespace fence::test {

@@ -1,6 +1,5 @@
 // How long an assertion holds, and what it does not take: it is the transaction's, and goes with
 // its savepoint.
-// marks: quick
 #include "regress/sqlite/protected_table.h"
 
 namespace fence::test {

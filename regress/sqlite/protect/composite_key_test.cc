@@ -1,5 +1,4 @@
 // fence_key(column, …) with what SQLite can bind, and where it may be called from.
-// marks: quick
 #include <set>
 
 #include "regress/sqlite/failing_memory.h"

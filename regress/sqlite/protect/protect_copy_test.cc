@@ -1,6 +1,5 @@
 // Protected tables in files of another encoding, in copies of a file, and in files that are
 // attached.
-// marks: quick
 #include "regress/sqlite/protected_table.h"
 
 namespace fence::test {

@@ -1,5 +1,4 @@
 // The key of a row, of whatever a column of SQLite can hold, and the key that opens it.
-// marks: quick
 #include "regress/sqlite/owned_log.h"
 #include "regress/sqlite/protected_table.h"
 

@@ -1,5 +1,4 @@
 // Which tables fence_protect takes, what it makes on them, and the rows that REPLACE deletes.
-// marks: quick
 #include "regress/sqlite/protected_table.h"
 
 namespace fence::test {

@@ -1,5 +1,4 @@
 // The authorizer and the tables of the application that are protected.
-// marks: quick
 #include "regress/sqlite/scene.h"
 
 namespace fence::test {

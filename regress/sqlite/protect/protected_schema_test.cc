@@ -1,5 +1,4 @@
 // DDL on a protected table: what it opens, and that the next assertion notices.
-// marks: quick
 #include "regress/sqlite/protected_scene.h"
 
 namespace fence::test {

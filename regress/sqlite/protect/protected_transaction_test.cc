@@ -1,5 +1,4 @@
 // What was remembered of a schema that was rolled back.
-// marks: quick
 #include "regress/sqlite/protected_scene.h"
 
 namespace fence::test {

@@ -1,5 +1,4 @@
 // executor_register, executor_renew, shard_release, executor_deregister, shard_rebalance.
-// marks: quick
 #include "regress/sqlite/counting_vfs.h"
 #include "regress/sqlite/shard_calls.h"
 

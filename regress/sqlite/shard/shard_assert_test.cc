@@ -1,5 +1,4 @@
 // fence_assert_shard, claims in a bound namespace, and tables that are protected by shard or any.
-// marks: quick
 #include "core/hash/ring_hash.h"
 #include "regress/sqlite/shard_calls.h"
 

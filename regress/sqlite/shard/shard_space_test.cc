@@ -1,5 +1,4 @@
 // shard_space_create; files that know no shards.
-// marks: quick
 #include "regress/sqlite/old_file.h"
 #include "regress/sqlite/shard_calls.h"
 

@@ -1,5 +1,4 @@
 // Whoever would own a shard, or keep a lease, without asking.
-// marks: quick
 #include <filesystem>
 
 #include "regress/sqlite/scene.h"

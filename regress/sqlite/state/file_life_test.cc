@@ -1,5 +1,4 @@
 // What happens to the file as a whole: its schema number, other names, copies and older builds.
-// marks: quick
 #include <filesystem>
 
 #include "regress/sqlite/scene.h"

@@ -1,6 +1,5 @@
 // Claims inside a transaction or a statement that writes: what conformance/txn/open_claims.sql
 // cannot show, because it takes a second connection or is SQLite's own.
-// marks: quick
 #include "regress/sqlite/transaction.h"
 
 namespace fence::test {

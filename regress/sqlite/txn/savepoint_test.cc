@@ -1,6 +1,5 @@
 // Savepoints do not save a doomed transaction, and they bound what a transaction
 // remembers of the keys it has used.
-// marks: quick
 #include "regress/sqlite/transaction.h"
 
 namespace fence::test {

@@ -1,6 +1,5 @@
 // A refusal that says "you are not the owner" dooms the transaction: it cannot
 // commit any more, whatever the application does with the error.
-// marks: quick
 #include "regress/sqlite/transaction.h"
 
 namespace fence::test {
