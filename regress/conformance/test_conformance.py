@@ -11,7 +11,8 @@ QUICK, EVERY_BUILD = pytest.mark.quick, pytest.mark.every_build
 DATABASES = {
     "sqlite": (Sqlite(), [QUICK]),
     "postgresql": (Postgresql(), [QUICK, EVERY_BUILD]),
-    "partitioned": (Postgresql("SET fence.entry_partitions = 3; CREATE EXTENSION fence"), []),
+    "partitioned": (Postgresql("SET fence.entry_partitions = 3; CREATE EXTENSION fence"),
+                    [pytest.mark.long(but="append")]),
     # A package upgrade replaces the library before anyone runs ALTER EXTENSION.
     **{f"not_upgraded_{version.replace('.', '_')}":
        (Postgresql(f"CREATE EXTENSION fence VERSION '{version}'"),

@@ -192,6 +192,7 @@ def next_hour(server):
         f"SELECT status, return_message FROM cron.job_run_details WHERE runid > {last}")
 
 
+@pytest.mark.long(but="Server")
 @pytest.mark.parametrize("kind, workers, fault", [
     pytest.param(kind, workers, fault,
                  marks=[] if (fault, workers) == ("hangs", "on") else pytest.mark.long)

@@ -43,6 +43,7 @@ def test_both_kinds_of_queue(page_server, tmp_path):
     assert "stored" not in psql_session.run_python(handler, page_server, tmp_path)
 
 
+@pytest.mark.long(but="SqlServer")
 @pytest.mark.parametrize("kind, workers", [
     (Server, "on"), (SqlServer, "off"), pytest.param(Server, "off", marks=pytest.mark.long),
     pytest.param(SqlServer, "on", marks=pytest.mark.long)])

@@ -127,6 +127,7 @@ def test_an_upgrade_gives_public_its_whole_list_and_no_more(old):
         assert restored.rows(SUPERUSER, OPEN) == new.rows(SUPERUSER, OPEN)
 
 
+@pytest.mark.long(but="definer")
 @pytest.mark.parametrize("version", release.marked([None, *RELEASES[-2:]]))
 @pytest.mark.parametrize("way", ["set role", "definer"])
 def test_it_runs_with_the_installers_privileges_alone(sql_server, version, way):

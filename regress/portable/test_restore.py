@@ -137,6 +137,7 @@ def test_the_fixtures_of_a_release_restore_whole(source, target, tmp_path):
     assert all(target.views().values())
 
 
+@pytest.mark.long(but="options0")
 @pytest.mark.parametrize("options", [[], ["--no-acl"]])
 def test_the_script_makes_a_schema_only_copy_a_new_database(source, target, options):
     restore(source, target, ["--schema-only", *options])
@@ -210,6 +211,7 @@ def test_a_declared_restore_ends_every_claim(sql_server):
         assert_fenced(database, 8, B)
 
 
+@pytest.mark.long(but="None")
 @pytest.mark.parametrize("version", release.marked([None, *RELEASES]))
 def test_another_branch_of_neon_is_a_copy(version):
     with SqlServer(conf={"neon.timeline_id": "first"}) as server, \

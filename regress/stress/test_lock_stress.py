@@ -34,6 +34,7 @@ def kill_session(crew, _victim):
         wait_until(lambda: not os.path.exists(f"/proc/{pid}"))  # the postmaster has noticed
 
 
+@pytest.mark.long(but="rows")
 @ON_POSTGRESQL
 @pytest.mark.parametrize("numbers_in", ["row", "rows"])
 def test_no_update_is_lost_whoever_freezes_or_dies(make_place, tmp_path, numbers_in):  # R69, R33, R42

@@ -39,6 +39,7 @@ def test_kind_that_has_not_come_is_a_failure():
     assert status == 1 and "no fault of the kind" in said
 
 
+@pytest.mark.long
 @pytest.mark.expects_in_log("canceling (the )?wait for synchronous replication")
 def test_failover_while_the_old_primary_still_answers():  # pain 35
     with Postgresql(variant.built(""), isolated=False) as world:

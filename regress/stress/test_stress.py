@@ -159,6 +159,7 @@ def test_appends_while_the_server_crashes(stress):
     assert_appends_are_sound(stress(APPENDS, {crash: 3}))
 
 
+@pytest.mark.long
 @ON_POSTGRESQL
 def test_appends_on_partitions_while_the_ownership_records_move(stress):
     assert_appends_are_sound(stress([*APPENDS, Rewriter], conf={"fence.entry_partitions": 3}),
@@ -182,6 +183,7 @@ def test_claims_inside_transactions(stress, engine):
     assert_sound(stress(RIVALS, RIVAL_FAULTS, RIVAL_CONF), refusals=0, claims=100, **codes)
 
 
+@pytest.mark.long(but="sql")
 @evicts
 @NOT_ON_SQLITE
 @names_renewers

@@ -77,6 +77,7 @@ def test_a_standby_does_not_hide_the_error_of_the_primary(place, database, start
     assert r"\u000" not in a.said()
 
 
+@pytest.mark.long(but="go")
 @EVICTS
 @DRIVERS
 @pytest.mark.parametrize("engine", ["sql"])

@@ -161,6 +161,7 @@ def test_eslint():
                 *sources.files(".js", ".mjs")) == (0, "")
 
 
+@pytest.mark.long(but="postgresql")
 @pytest.mark.parametrize("engine, program", [
     ("postgresql", "early_ends"), ("sql", "early_ends"), ("postgresql", "tracing")])
 @pytest.mark.expects_in_log("fence terminated process|there is no transaction in progress")

@@ -128,6 +128,7 @@ def test_the_codes_of_fence_and_an_unknown_outcome(client, stage, place_server):
     assert not wrong, "\n".join(wrong)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("engine", ["sql"])
 def test_the_command(own, start):
     def line(key, **address):

@@ -8,6 +8,7 @@ from client.scenes.scene_stage import (ENGINES, EVERYWHERE, ON_POSTGRESQL, SHORT
 from program import wait_until
 
 
+@pytest.mark.long(but="python")
 @EVERYWHERE
 @minimal
 def test_owners_take_turns_in_order(stage):
@@ -128,6 +129,7 @@ def test_a_cancelled_acquire_leaves_the_line(stage):
     wait_until(lambda: stage.line() == ["a"], 10)  # an abandoned place would last for 30 s
 
 
+@pytest.mark.long(but="go")
 @ON_POSTGRESQL
 @minimal
 def test_a_waiter_delays_neither_vacuum_nor_an_index(stage):

@@ -93,6 +93,7 @@ def test_after_a_crash_a_live_member_takes_its_key_again_and_keeps_its_shards(cl
         assert fleet.owners() == before and len(held_by(member)) == 2 and not waiting.reply()
 
 
+@pytest.mark.long(but="node")
 @ON_POSTGRESQL
 @minimal
 def test_a_leader_that_sends_nothing_and_idle_shards_resume(stage):

@@ -34,6 +34,7 @@ def test_owners_and_leaders_go_on_after_a_restart(client, own, start):
     assert [a.ask("release k"), waiting.answer(15)] == ["ok", "2"]
 
 
+@pytest.mark.long(but="java")
 @ON_POSTGRESQL
 @minimal
 def test_after_a_failover_an_owner_is_refused_and_acquires_again(stage_with_standby):

@@ -82,6 +82,7 @@ def test_without_the_option_hung_work_is_logged_and_keeps_its_key(stage):
     assert hung.terms() == content.terms() == [1]
 
 
+@pytest.mark.long(but="go")
 @LEADERS
 @minimal
 def test_a_leader_whose_work_ends_at_the_loss_campaigns_again(stage):
@@ -95,6 +96,7 @@ def test_a_leader_whose_work_ends_at_the_loss_campaigns_again(stage):
     assert quiet.terms() == [1] and "has stalled" not in quiet.said()
 
 
+@pytest.mark.long(but="python")
 @LEADERS
 @minimal
 def test_a_successor_follows_stuck_work_and_its_process_does_not_stay_idle(stage, client):

@@ -103,6 +103,7 @@ def replace_by_a_copy(stage, server, engine):
     stage.database = open_database(stage.place, administrator=True)
 
 
+@pytest.mark.long(but="node")
 @ON_POSTGRESQL
 @minimal
 def test_each_kind_of_trouble_is_outlasted_and_logged(client, engine, own, start, tmp_path,

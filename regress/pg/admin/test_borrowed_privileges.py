@@ -115,6 +115,7 @@ def test_maintenance_lends_no_privilege(fence, version, guard_ddl, first):
         assert gains(found, direct) == [], operation
 
 
+@pytest.mark.long(but="as_protected")
 @pytest.mark.parametrize("fence", ["sql"], indirect=True)
 @pytest.mark.parametrize("revoked", ["EXECUTE ON ALL FUNCTIONS IN SCHEMA fence",
                                      "USAGE ON SCHEMA fence"], ids=["execute", "usage"])

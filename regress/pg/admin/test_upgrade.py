@@ -233,6 +233,7 @@ def test_so_does_one_with_partitioned_entries(shared, version):
     assert catalog(shared, "parts_updated") == catalog(shared, fresh)
 
 
+@pytest.mark.long(but=release.VERSIONS[-1])
 @EVERY_RELEASE
 def test_every_function_and_column_of_the_release_is_still_there(shared):
     interface = (

@@ -169,6 +169,7 @@ def test_old_primary_that_is_rewound(before, replica):
         check_forgotten(before, session)
 
 
+@pytest.mark.long
 def test_upgraded_cluster():
     """By links to the files of the old one, the unlogged ones included."""
     with Server() as old, Server() as new:

@@ -103,6 +103,7 @@ def test_home_that_does_not_answer_keeps_its_keys(homes):
         assert Lock(there, key).release(1, token) is True
 
 
+@pytest.mark.long(but="external")
 @pytest.mark.parametrize("effects", ["database", "external"])
 def test_nothing_is_granted_twice_while_the_membership_changes(homes, effects, tmp_path):
     """Judged by what the holders say they had, and wrote, wherever the home of the key was."""

@@ -102,6 +102,7 @@ SILENT = [
 ]
 
 
+@pytest.mark.long(but="sql")
 @ON_BOTH_EDITIONS
 @pytest.mark.parametrize("where, sql", SILENT, ids=[where for where, _ in SILENT])
 def test_timeout_that_is_in_force_is_found(healthy, where, sql):

@@ -104,6 +104,7 @@ def test_columns_may_have_the_names_of_a_triggers_rows(table):
         None, "ZF005"]
 
 
+@pytest.mark.long(but="sql")
 def test_the_widest_table_needs_little_memory(table):
     def peak_kb():
         status = Path(f"/proc/{table.app.info.backend_pid}/status").read_text()

@@ -57,6 +57,7 @@ def assert_sql(key, epoch):
     return f"SELECT fence.fence_assert('n', '{key}', {epoch}, '{owner(epoch)}')"
 
 
+@pytest.mark.long(but="pg_restore")
 @pytest.mark.parametrize("way", WHOLE)
 def test_copy_is_protected(server, databases, way):
     source, target = databases

@@ -78,6 +78,7 @@ def restore_custom(server, source, target):
     assert run(server, "pg_restore", "--exit-on-error", "-j", "2", "-d", target, file) == (0, "")
 
 
+@pytest.mark.long(but="restore_custom")
 @pytest.mark.parametrize("restore", [restore_by_psql, restore_by_inserts, restore_custom])
 def test_all_is_there_in_another_database(server, databases, restore):
     source, target = databases

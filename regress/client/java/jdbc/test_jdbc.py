@@ -59,6 +59,7 @@ def test_through_pgbouncer(place, play):
              mode="prepareThreshold=0")
 
 
+@pytest.mark.long(but="newest_java")
 @pytest.mark.parametrize("pool, engine, jdk", zip(POOLS, ENGINES, ("jdbc", "boot4")),
                          ids=["oldest_java", "newest_java"])
 def test_every_method_of_jdbc(pool, jdk, place, request):
