@@ -8,8 +8,8 @@ import variant
 
 # From the bottom. The other modules at the top hold the public classes.
 LAYERS = ["shared", "connection", "lease", "transaction", "fleet", "public"]
-SHARED = {"arguments", "clock", "current", "errors", "extension", "logger", "runtime", "signals",
-          "timing"}
+SHARED = {"arguments", "clock", "copies", "current", "errors", "extension", "logger", "runtime",
+          "signals", "timing"}
 
 
 def python_imports(path):
