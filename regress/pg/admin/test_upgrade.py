@@ -16,7 +16,7 @@ from release import A, B
 UPDATE = "ALTER EXTENSION fence UPDATE"
 SERIOUS = "SELECT object, problem FROM fence_doctor() WHERE severity <> 'info' ORDER BY 1, 2"
 OF_TABLES = "SELECT * FROM fence_doctor() WHERE severity = 'error' AND object ~ '^(table|trigger)'"
-EVERY_RELEASE = pytest.mark.parametrize("version", release.VERSIONS, scope="module")
+EVERY_RELEASE = pytest.mark.parametrize("version", release.VERSIONS, indirect=True)
 NEW_INSTALLATION = True
 
 
