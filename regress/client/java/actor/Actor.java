@@ -26,7 +26,7 @@ import java.util.logging.Logger;
 final class Actor extends Handler {
   private static final Logger LOGGER = Logger.getLogger("fencedb");
 
-  private record Kept(Owner owner, List<Block> blocks, Runnable release) {}
+  private record Kept(Owner owner, List<CurrentBlock> blocks, Runnable release) {}
 
   private record Leading(Order order, CompletableFuture<Boolean> end) {}
 
@@ -127,7 +127,7 @@ final class Actor extends Handler {
       case "hold" -> {
         for (int i = 0; i < Integer.parseInt(order.word(1)); i++) {
           Key key = key(name + i, "0");
-          Block.within(List.of(), () -> acquire(key));
+          CurrentBlock.within(List.of(), () -> acquire(key));
         }
       }
       case "write" -> write(kept.get(name), order);
@@ -165,7 +165,7 @@ final class Actor extends Handler {
 
   private void keep(Owner owner, Runnable release) {
     String name = owner.lease().name.key();
-    kept.put(name, new Kept(owner, Block.current(), release));
+    kept.put(name, new Kept(owner, CurrentBlock.all(), release));
     owner
         .lease()
         .onLoss(
@@ -184,7 +184,7 @@ final class Actor extends Handler {
   private void write(Kept one, Order order) throws Exception {
     one.owner().lease().check(); // The pool would wait for a server that is gone.
     try {
-      Block.runWithin(
+      CurrentBlock.runWithin(
           one.blocks(),
           () ->
               database.transaction(

@@ -74,8 +74,8 @@ final class EveryMethod extends Player {
 
   void everyMethod() throws Exception {
     setUp();
-    List<Block> ended = new ArrayList<>();
-    fence.key("app", "a").acquire(owner -> ended.addAll(Block.current()));
+    List<CurrentBlock> ended = new ArrayList<>();
+    fence.key("app", "a").acquire(owner -> ended.addAll(CurrentBlock.all()));
     for (Class<?> type : sorted(reachable(DataSource.class, new HashSet<>()))) {
       if (type.getSimpleName().matches(NOT_IN_PGJDBC)) {
         continue;
@@ -142,7 +142,7 @@ final class EveryMethod extends Player {
   }
 
   /** Returns whether the call was refused. */
-  private boolean call(Class<?> type, Method method, int column, List<Block> blocks)
+  private boolean call(Class<?> type, Method method, int column, List<CurrentBlock> blocks)
       throws Exception {
     String name = type.getSimpleName() + "." + method.getName();
     Object target = sample(type, method);
@@ -153,7 +153,7 @@ final class EveryMethod extends Player {
     boolean isRefused = false;
     hasSent = false;
     try {
-      Object result = Block.within(blocks, () -> method.invoke(target, arguments.toArray()));
+      Object result = CurrentBlock.within(blocks, () -> method.invoke(target, arguments.toArray()));
       if (result != null && !name.endsWith(".unwrap") && escapes(result, method.getReturnType())) {
         faults.add(name + " hands out " + result.getClass());
       }
@@ -172,7 +172,7 @@ final class EveryMethod extends Player {
       faults.add(name + " is not noticed");
     }
     if (type == Connection.class || type == DataSource.class) {
-      Guard.attempt(db::close);
+      SqlErrors.attempt(db::close);
       db = source.getConnection();
     } else {
       db.rollback();
@@ -181,7 +181,7 @@ final class EveryMethod extends Player {
   }
 
   private static boolean escapes(Object result, Class<?> declared) {
-    if (result instanceof Proxy && Proxy.getInvocationHandler(result) instanceof Hook) {
+    if (result instanceof Proxy && Proxy.getInvocationHandler(result) instanceof JdbcProxy) {
       return false;
     }
     return reachable(declared, new HashSet<>()).contains(Connection.class)

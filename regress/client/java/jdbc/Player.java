@@ -106,7 +106,7 @@ class Player {
 
   final Lease lease(String key) {
     return Objects.requireNonNull(
-        Block.held(fence.session, new Name("app", key)), "the key is not held");
+        CurrentBlock.held(fence.session, new Name("app", key)), "the key is not held");
   }
 
   /** Releases the key without telling its owner. A depose would evict the open transaction. */

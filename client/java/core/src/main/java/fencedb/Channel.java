@@ -144,7 +144,7 @@ final class Channel {
       throws SQLException {
     try (var statement =
         open.prepareStatement("BEGIN ISOLATION LEVEL READ COMMITTED; " + sql + "; END")) {
-      Pgjdbc.keepUnnamed(statement);
+      PgjdbcAdapter.keepUnnamed(statement);
       for (int i = 0; i < arguments.length; i++) {
         if (arguments[i] instanceof Secret secret) {
           secret.bind(statement, i + 1);

@@ -69,7 +69,7 @@ record Control(Kind kind, Object savepoint, int statements) {
 
   /** Reads the texts of one execution. Only a batch has several. */
   static Control of(List<String> texts) {
-    Map<String, Control> read = new HashMap<>(); // a prepared batch repeats one text
+    Map<String, Control> read = new HashMap<>(); // A prepared batch repeats one text.
     return texts.stream()
         .map(text -> read.computeIfAbsent(text, Control::ofText))
         .reduce(Control::and)
@@ -117,7 +117,8 @@ record Control(Kind kind, Object savepoint, int statements) {
     List<String> words = new ArrayList<>();
     Matcher tokens = TOKEN.matcher(text);
     String previous = "";
-    boolean inBody = false; // of a function with BEGIN ATOMIC, whose END commits nothing
+    // The END of a function's BEGIN ATOMIC commits nothing.
+    boolean inBody = false;
     for (int at = 0; tokens.find(at); ) {
       String token = tokens.group();
       at = token.equals("/*") ? endOfComment(text, tokens.end()) : tokens.end();
@@ -143,7 +144,7 @@ record Control(Kind kind, Object savepoint, int statements) {
     return statements;
   }
 
-  /** Comments nest. */
+  /** Finds the end of a block comment, which may contain others. */
   private static int endOfComment(String text, int start) {
     Matcher marks = COMMENT_MARK.matcher(text).region(start, text.length());
     for (int depth = 1; marks.find(); ) {

@@ -157,7 +157,7 @@ final class Errors {
 
   private static String field(Throwable error, String name) {
     return causes(error)
-        .map(cause -> Pgjdbc.field(cause, name))
+        .map(cause -> PgjdbcAdapter.field(cause, name))
         .filter(text -> !text.isEmpty())
         .findFirst()
         .orElse("");

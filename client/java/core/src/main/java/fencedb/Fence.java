@@ -7,11 +7,9 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Wrapper;
 import java.time.Duration;
-import java.util.HashSet;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
-import java.util.Set;
 import java.util.concurrent.Executor;
 import javax.sql.DataSource;
 import org.jspecify.annotations.Nullable;
@@ -41,8 +39,7 @@ public final class Fence implements AutoCloseable {
   }
 
   final Session session;
-  private final Set<Leader> leaders = new HashSet<>();
-  private boolean closed; // guarded by leaders
+  private final Leaders leaders = new Leaders();
 
   /**
    * Creates a session with leases of 30 seconds and the default label. It does not connect yet.
@@ -84,7 +81,7 @@ public final class Fence implements AutoCloseable {
    * @throws IllegalArgumentException if either is empty, or is text that PostgreSQL cannot store
    */
   public Key key(String namespace, String key) {
-    return new Key(this, new Name(namespace, key), 0, Timing.FOREVER, Timing.FOREVER);
+    return new Key(session, leaders, new Name(namespace, key), 0, Timing.FOREVER, Timing.FOREVER);
   }
 
   /**
@@ -94,27 +91,8 @@ public final class Fence implements AutoCloseable {
    */
   @Override
   public void close() {
-    synchronized (leaders) {
-      closed = true;
-      leaders.forEach(Leader::stop);
-    }
+    leaders.close();
     session.close();
-  }
-
-  void start(Leader leader) {
-    synchronized (leaders) {
-      if (closed) {
-        throw Channel.closedError();
-      }
-      leaders.add(leader);
-      leader.start();
-    }
-  }
-
-  void forget(Leader leader) {
-    synchronized (leaders) {
-      leaders.remove(leader);
-    }
   }
 
   private static String hostName() {
@@ -138,7 +116,7 @@ public final class Fence implements AutoCloseable {
    * @return a wrapper to use in its place. The original stays unfenced.
    */
   public static DataSource followOwner(DataSource source) {
-    return Hook.follow(Objects.requireNonNull(source, "source"));
+    return JdbcProxy.follow(Objects.requireNonNull(source, "source"));
   }
 
   /**
@@ -149,7 +127,7 @@ public final class Fence implements AutoCloseable {
    * @throws SQLException if its {@code isWrapperFor} fails
    */
   public static boolean isFollowing(Wrapper wrapper) throws SQLException {
-    return wrapper.isWrapperFor(Guard.class);
+    return wrapper.isWrapperFor(HookedConnection.class);
   }
 
   /**
@@ -165,7 +143,7 @@ public final class Fence implements AutoCloseable {
     if (!isFollowing(connection)) {
       return false;
     }
-    connection.unwrap(Guard.class).enlist();
+    connection.unwrap(HookedConnection.class).enlist();
     return true;
   }
 
@@ -175,7 +153,7 @@ public final class Fence implements AutoCloseable {
    * @return the owner of the innermost block, or nothing outside a block
    */
   public static Optional<Owner> current() {
-    return Block.current().stream().reduce((outer, inner) -> inner).map(Block::owner);
+    return CurrentBlock.all().stream().reduce((outer, inner) -> inner).map(CurrentBlock::owner);
   }
 
   /**
@@ -187,7 +165,7 @@ public final class Fence implements AutoCloseable {
    * @throws E if the action does
    */
   public static <E extends Throwable> void unfenced(Action<E> action) throws E {
-    Block.runWithin(List.of(), action);
+    CurrentBlock.runWithin(List.of(), action);
   }
 
   /**
@@ -201,7 +179,7 @@ public final class Fence implements AutoCloseable {
    */
   public static <T extends @Nullable Object, E extends Throwable> T unfenced(Call<T, E> action)
       throws E {
-    return Block.within(List.of(), action);
+    return CurrentBlock.within(List.of(), action);
   }
 
   /**
@@ -213,7 +191,7 @@ public final class Fence implements AutoCloseable {
    *     execute}
    */
   public static Executor carry(Executor executor) {
-    return Block.carry(Objects.requireNonNull(executor, "executor"));
+    return CurrentBlock.carry(Objects.requireNonNull(executor, "executor"));
   }
 
   /**

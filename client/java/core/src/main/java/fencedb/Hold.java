@@ -14,8 +14,8 @@ final class Hold {
   final @Nullable Job job;
   private volatile boolean wasRefused;
 
-  // Guarded by this, which nobody holds while waiting for the database.
-  private final List<Assertion> assertions = new ArrayList<>();
+  // This object's monitor guards these. No thread holds it while waiting for the database.
+  private final List<OpenStep> open = new ArrayList<>();
   private int blocks = 1;
   private Runnable cancelWatch = () -> {};
 
@@ -54,7 +54,7 @@ final class Hold {
   private boolean isOver() {
     boolean isLost = lease.loss() != null;
     synchronized (this) {
-      return blocks == 0 && (assertions.isEmpty() || isLost);
+      return blocks == 0 && (open.isEmpty() || isLost);
     }
   }
 
@@ -70,28 +70,28 @@ final class Hold {
     leave(() -> blocks--);
   }
 
-  synchronized void add(Assertion assertion) {
-    assertions.add(assertion);
+  synchronized void add(OpenStep step) {
+    open.add(step);
   }
 
-  void remove(Assertion assertion) {
-    leave(() -> assertions.remove(assertion));
+  void remove(OpenStep step) {
+    leave(() -> open.remove(step));
   }
 
-  synchronized List<Assertion> assertions() {
-    return List.copyOf(assertions);
+  synchronized List<OpenStep> openSteps() {
+    return List.copyOf(open);
   }
 
   private void leave(Runnable change) {
     synchronized (this) {
       change.run();
       watchIdleness(lease.session.timing.lease());
-      if (blocks > 0 || !assertions.isEmpty()) {
+      if (blocks > 0 || !open.isEmpty()) {
         return;
       }
     }
     if (job != null) {
-      job.transactionsEnded();
+      job.end();
     }
     lease.release();
     OF_THREAD.get().remove(this);
@@ -99,14 +99,14 @@ final class Hold {
 
   private synchronized void watchIdleness(long delay) {
     cancelWatch.run();
-    if (blocks == 0 && !assertions.isEmpty()) {
+    if (blocks == 0 && !open.isEmpty()) {
       cancelWatch = Threads.after(delay, () -> Threads.background(this::endIfIdle));
     }
   }
 
   private void endIfIdle() {
     synchronized (this) {
-      long idle = assertions.stream().mapToLong(one -> one.transaction.idleFor()).min().orElse(0);
+      long idle = open.stream().mapToLong(OpenStep::idleFor).min().orElse(0);
       if (blocks > 0 || idle < lease.session.timing.lease()) {
         watchIdleness(lease.session.timing.lease() - idle);
         return;
@@ -122,7 +122,7 @@ final class Hold {
     Refused loss = lease.loss();
     if (loss != null) {
       wasRefused = true;
-      throw asSql(Errors.copy(loss));
+      throw SqlErrors.asSql(Errors.copy(loss));
     }
   }
 
@@ -133,16 +133,16 @@ final class Hold {
     }
     Refused loss = lease.loss();
     Refused refusal = lease.refusedBy(error);
-    if (refusal == null && Transaction.isBroken(error)) {
-      refusal = loss != null ? loss : lease.verify(); // the usual cause is an eviction
+    if (refusal == null && SqlErrors.isBroken(error)) {
+      refusal = loss != null ? loss : lease.verify(); // The usual cause is an eviction.
     } else if (refusal == null && "57014".equals(error.getSQLState())) {
-      refusal = loss; // which cancels the running statement
+      refusal = loss; // A loss cancels the running statement.
     }
     if (refusal == null) {
       return error;
     }
     wasRefused = true;
-    return asSql(refusal);
+    return SqlErrors.asSql(refusal);
   }
 
   /** Throws a refusal that the work has swallowed, or the loss if the work has failed. */
@@ -153,10 +153,5 @@ final class Hold {
     } else if (loss != null && failure == null && wasRefused) {
       throw Errors.copy(loss);
     }
-  }
-
-  /** Frameworks clean up only after the exception that JDBC declares. */
-  static SQLException asSql(FenceException error) {
-    return new SQLException(error.getMessage(), error.code(), error);
   }
 }

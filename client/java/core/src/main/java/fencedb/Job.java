@@ -1,43 +1,42 @@
 package fencedb;
 
+import fencedb.JobSteps.Finish;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.SQLException;
 import java.util.List;
-import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.UnaryOperator;
 
-/** Decides whether a job's run is done. The hook sees each commit, so it needs no steps. */
+/** One run of a job. It keeps the run's steps, and marks the run if {@link JobVerdict} allows. */
 final class Job {
+  private enum State {
+    WORKING,
+    /** The work has returned, and has left a transaction open. */
+    AWAITS_COMMIT,
+    MARKED,
+    ENDED
+  }
+
   static final String FINISH = "SELECT fence.fence_finish(" + Lease.ARGUMENTS + ", ?)";
 
   private final Lease lease;
-  // How many transactions that wrote have failed, and for how many a later commit has made up.
-  private final AtomicInteger failures = new AtomicInteger();
-  private final AtomicInteger madeUp = new AtomicInteger();
-  private volatile boolean finishCalled;
-  private volatile boolean isPending; // the work has ended normally, but a transaction is open
+  private final AtomicReference<JobSteps> steps = new AtomicReference<>(JobSteps.NONE);
+  private volatile State state = State.WORKING;
 
   Job(Lease lease) {
     this.lease = lease;
   }
 
-  int failures() {
-    return failures.get();
+  JobSteps steps() {
+    return steps.get();
   }
 
-  void fail() {
-    failures.incrementAndGet();
+  void note(UnaryOperator<JobSteps> change) {
+    steps.updateAndGet(change);
   }
 
-  boolean hasFailed() {
-    return madeUp.get() < failures.get();
-  }
-
-  /** A transaction has written and committed, after that many failures. */
-  void makeUp(int count) {
-    madeUp.accumulateAndGet(count, Math::max);
-  }
-
+  /** Sets the parameters of {@link #FINISH}, and returns the next index. */
   int bind(PreparedStatement statement, int first) throws SQLException {
     int next = lease.bind(statement, first);
     statement.setString(next, lease.run);
@@ -45,9 +44,9 @@ final class Job {
   }
 
   void finish(Connection connection) throws SQLException {
-    finishCalled = true;
+    note(before -> before.with(Finish.CALLED));
     if (connection.getAutoCommit()) {
-      throw Transaction.error("25P01", "finish needs the transaction that holds the job's writes");
+      throw SqlErrors.error("25P01", "finish needs the transaction that holds the job's writes");
     }
     try (PreparedStatement statement = connection.prepareStatement(FINISH)) {
       bind(statement, 1);
@@ -56,62 +55,60 @@ final class Job {
   }
 
   boolean isFinishedByWork() {
-    return finishCalled && isMarked();
+    return steps().finish() == Finish.CALLED && isMarkedInDatabase();
   }
 
-  /** With the step "failed", fence_finish marks nothing. */
-  private boolean isMarked() {
+  /** With the step "failed", fence_finish only reads the mark. */
+  private boolean isMarkedInDatabase() {
     return lease.finish("failed");
   }
 
   /** Marks the run, leaves that to the transaction which outlasts the work, or throws. */
-  void workEnded(List<Assertion> open) {
-    List<Assertion> writable = open.stream().filter(one -> !one.isSkipped()).toList();
-    if (writable.isEmpty()) {
-      mark();
-    } else if (writable.size() > 1) {
-      throw staysDue("it has left several transactions open; end them inside the job");
-    } else if (!finishCalled && hasFailed() && !writable.get(0).isAfter(failures())) {
-      throw staysDue("its last write was rolled back");
+  void workReturned(List<OpenStep> open) {
+    JobVerdict verdict =
+        JobVerdict.of(steps(), open.stream().filter(one -> !one.isReadOnly()).toList());
+    if (verdict == JobVerdict.AWAITS_COMMIT) {
+      state = State.AWAITS_COMMIT;
     } else {
-      isPending = true;
+      mark(verdict);
     }
   }
 
-  /** Whether the next commit should carry the mark. */
-  boolean awaitsMark() {
-    return isPending && !finishCalled;
+  boolean awaitsCommit() {
+    return state == State.AWAITS_COMMIT;
   }
 
+  /** Notes that a COMMIT has stored the mark. */
   void marked() {
-    isPending = false;
+    state = State.MARKED;
   }
 
-  /** The job's caller has gone, and an exception would misreport the transaction's own outcome. */
-  void transactionsEnded() {
+  /**
+   * Ends the run, after its block and its last transaction. This only logs, because the job's
+   * caller has gone, and an exception would misreport the transaction's own outcome.
+   */
+  void end() {
+    JobVerdict verdict = JobVerdict.of(steps(), List.of());
     try {
-      // A COMMIT without an answer may have stored the mark.
-      if (isPending && !((finishCalled || hasFailed()) && isMarked())) {
-        mark();
+      // A COMMIT that got no answer may have stored the mark.
+      if (awaitsCommit() && (verdict.isDone() || !isMarkedInDatabase())) {
+        mark(verdict);
       }
     } catch (FenceException e) {
       lease.session.log.warn("not-done", "has not marked a run: " + e.getMessage());
     }
-    isPending = false;
+    state = State.ENDED;
   }
 
-  private void mark() {
+  private void mark(JobVerdict verdict) {
     lease.check();
-    if (finishCalled) {
-      throw staysDue("the transaction that called finish has not committed");
-    } else if (hasFailed()) {
-      throw staysDue("its last transaction that wrote is not known to have committed");
+    if (!verdict.isDone()) {
+      throw new FenceException(
+          "the job " + lease.name + " is not done and stays due, because " + verdict.reason,
+          null,
+          null);
     }
     lease.finish("");
-  }
-
-  private FenceException staysDue(String why) {
-    return new FenceException(
-        "the job " + lease.name + " is not done and stays due, because " + why, null, null);
+    marked();
   }
 }

@@ -18,14 +18,16 @@ import org.jspecify.annotations.Nullable;
  * whose cause is an {@link InterruptedException}, and the thread stays interrupted.
  */
 public final class Key {
-  private final Fence fence;
+  private final Session session;
+  private final Leaders leaders;
   private final Name name;
   private final long waitFor;
   private final long maxStall;
   private final long maxHold;
 
-  Key(Fence fence, Name name, long waitFor, long maxStall, long maxHold) {
-    this.fence = fence;
+  Key(Session session, Leaders leaders, Name name, long waitFor, long maxStall, long maxHold) {
+    this.session = session;
+    this.leaders = leaders;
     this.name = name;
     this.waitFor = waitFor;
     this.maxStall = maxStall;
@@ -41,7 +43,7 @@ public final class Key {
    * @throws IllegalArgumentException if the wait is negative
    */
   public Key waitFor(Duration wait) {
-    return new Key(fence, name, Timing.nanos("waitFor", wait), maxStall, maxHold);
+    return new Key(session, leaders, name, Timing.nanos("waitFor", wait), maxStall, maxHold);
   }
 
   /**
@@ -53,8 +55,8 @@ public final class Key {
    * @throws IllegalArgumentException if the limit is negative
    */
   public Key maxStall(Duration limit) {
-    long raised = Math.max(Timing.nanos("maxStall", limit), fence.session.timing.lease());
-    return new Key(fence, name, waitFor, raised, maxHold);
+    long raised = Math.max(Timing.nanos("maxStall", limit), session.timing.lease());
+    return new Key(session, leaders, name, waitFor, raised, maxHold);
   }
 
   /**
@@ -66,7 +68,7 @@ public final class Key {
    * @throws IllegalArgumentException if the limit is not positive
    */
   public Key maxHold(Duration limit) {
-    return new Key(fence, name, waitFor, maxStall, positive("maxHold", limit));
+    return new Key(session, leaders, name, waitFor, maxStall, positive("maxHold", limit));
   }
 
   /**
@@ -125,8 +127,8 @@ public final class Key {
    */
   public Leader leader(Work<?> work) {
     var request = new Request(name, Timing.FOREVER, maxStall, maxHold, null, Role.NEW_LEADER);
-    var leader = new Leader(fence, request, Objects.requireNonNull(work, "work"));
-    fence.start(leader);
+    var leader = new Leader(session, request, Objects.requireNonNull(work, "work"));
+    leaders.start(leader);
     return leader;
   }
 
@@ -150,15 +152,15 @@ public final class Key {
         throw e;
       }
     }
-    return lease.map(taken -> new Entry(Block.enter(taken, false)));
+    return lease.map(taken -> new Entry(CurrentBlock.enter(taken, false)));
   }
 
   /** A block that {@link #enter} has begun. */
   public static final class Entry implements AutoCloseable {
-    private final Block block;
+    private final CurrentBlock block;
     private final AtomicBoolean closed = new AtomicBoolean();
 
-    private Entry(Block block) {
+    private Entry(CurrentBlock block) {
       this.block = block;
     }
 
@@ -190,23 +192,13 @@ public final class Key {
     if (lease.isEmpty()) {
       return false;
     }
-    runIn(Block.enter(lease.get(), schedule != null), work);
+    CurrentBlock.enter(lease.get(), schedule != null).run(work);
     return true;
   }
 
-  static <E extends Throwable> void runIn(Block block, Work<E> work) throws E {
-    try {
-      work.run(block.owner());
-    } catch (Throwable failure) {
-      block.exit(failure);
-      throw failure;
-    }
-    block.exit(null);
-  }
-
   private Optional<Lease> take(@Nullable Schedule schedule) {
-    Session session = fence.session;
-    Lease held = Block.held(session, name);
+
+    Lease held = CurrentBlock.held(session, name);
     if (held != null && schedule == null) {
       return Optional.of(held);
     }

@@ -2,9 +2,9 @@ package fencedb;
 
 import fencedb.FenceException.Refused;
 import java.lang.System.Logger.Level;
+import java.util.List;
 import java.util.OptionalLong;
 import java.util.concurrent.CompletableFuture;
-import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -13,23 +13,23 @@ import org.jspecify.annotations.Nullable;
  * #close} interrupts that thread.
  */
 public final class Leader implements AutoCloseable {
-  private final Fence fence;
+
   private final Session session;
   private final Work<?> work;
   private final Thread thread;
   private final CompletableFuture<Boolean> stopped = new CompletableFuture<>();
   private final CompletableFuture<Boolean> ended = new CompletableFuture<>();
-  private final Object lock = new Object(); // keeps the interrupt of one term from the next
+  // This lock keeps the interrupt for one term from reaching the next.
+  private final Object lock = new Object();
   private volatile Request request;
   private volatile @Nullable Lease term;
 
-  // Only for the leader's thread.
+  // Only the leader's thread uses these.
   private long workPause;
-  private @Nullable Throwable failure; // one that a new term alone is unlikely to cure
+  private @Nullable Throwable failure; // A new term alone is unlikely to cure it.
 
-  Leader(Fence fence, Request request, Work<?> work) {
-    this.fence = fence;
-    this.session = fence.session;
+  Leader(Session session, Request request, Work<?> work) {
+    this.session = session;
     this.request = request;
     this.work = work;
     thread = Threads.daemon("fence-leader " + request.name(), this::lead);
@@ -63,13 +63,16 @@ public final class Leader implements AutoCloseable {
   public void close() {
     stop();
     if (!thread.equals(Thread.currentThread())) {
-      Lease.endAll(Stream.ofNullable(term).toList(), session.timing.lease());
+      Lease lease = term;
+      Lease.endAll(lease == null ? List.of() : List.of(lease), session.timing.lease());
       Threads.awaitUninterruptibly(ended, Timing.RELEASE_DEADLINE);
     }
   }
 
-  void start() {
+  /** Starts the thread. The result completes when that has ended. */
+  CompletableFuture<?> start() {
     thread.start();
+    return ended;
   }
 
   void stop() {
@@ -97,7 +100,7 @@ public final class Leader implements AutoCloseable {
         Thread.interrupted(); // It was meant for the term that has ended.
       }
     } finally {
-      fence.forget(this);
+
       ended.complete(true);
     }
   }
@@ -109,7 +112,7 @@ public final class Leader implements AutoCloseable {
     lease.onLoss(() -> interruptAndWatch(lease));
     session.log.info("acquired", "leads " + lease);
     try {
-      Key.runIn(Block.enter(lease, false), this::runWork);
+      CurrentBlock.enter(lease, false).run(this::runWork);
     } catch (Refused e) {
       // The lease has logged its loss.
     } finally {

@@ -8,9 +8,9 @@ import java.util.Optional;
 
 /** The owner of a key, for the length of one block. Any thread may call its methods. */
 public final class Owner {
-  private final Block block;
+  private final CurrentBlock block;
 
-  Owner(Block block) {
+  Owner(CurrentBlock block) {
     this.block = block;
   }
 

@@ -24,7 +24,16 @@ final class RoundTrip {
 
   private record Request(String sql, Parameters parameters, Answer answer) {}
 
+  static final Parameters NO_PARAMETERS = (statement, first) -> first;
+
   private final List<Request> requests = new ArrayList<>();
+
+  static Parameters text(String value) {
+    return (statement, first) -> {
+      statement.setString(first, value);
+      return first + 1;
+    };
+  }
 
   void add(String sql, Parameters parameters, Answer answer) {
     requests.add(new Request(sql, parameters, answer));

@@ -2,6 +2,7 @@ package fencedb;
 
 import static java.util.Objects.requireNonNull;
 
+import fencedb.AssertedStatement.Call;
 import fencedb.Control.Kind;
 import java.io.FilterOutputStream;
 import java.io.IOException;
@@ -32,9 +33,12 @@ import java.util.List;
 import javax.sql.DataSource;
 import org.jspecify.annotations.Nullable;
 
-/** Wraps one object of JDBC and all that it hands out, and leads their calls to a {@link Guard}. */
-@SuppressWarnings("ReferenceEquality") // a wrapper stands for one very object
-final class Hook implements InvocationHandler {
+/**
+ * Wraps one object of JDBC and all that it hands out, and leads their calls to a {@link
+ * HookedConnection}.
+ */
+@SuppressWarnings("ReferenceEquality") // A wrapper stands for one particular object.
+final class JdbcProxy implements InvocationHandler {
   /** What can write, or lead to something that can. A subtype stands before its supertype. */
   private static final List<Class<?>> WRAPPED =
       List.of(
@@ -54,27 +58,28 @@ final class Hook implements InvocationHandler {
 
   private final Object target;
   private final Object proxy;
-  private final @Nullable Hook parent;
-  private final @Nullable Guard guard; // of the connection to which the target belongs
+  private final @Nullable JdbcProxy parent;
+  private final @Nullable HookedConnection hooked; // A data source has none.
   private final String preparedSql;
   private final List<String> batch = new ArrayList<>();
 
-  private Hook(Object target, @Nullable Hook parent, String preparedSql, Class<?>... types) {
+  private JdbcProxy(
+      Object target, @Nullable JdbcProxy parent, String preparedSql, Class<?>... types) {
     this.target = target;
     this.parent = parent;
     this.preparedSql = preparedSql;
-    Guard inherited = parent == null ? null : parent.guard;
-    guard = target instanceof Connection connection ? new Guard(connection) : inherited;
-    proxy = Proxy.newProxyInstance(Hook.class.getClassLoader(), types, this);
+    HookedConnection inherited = parent == null ? null : parent.hooked;
+    hooked = target instanceof Connection connection ? new HookedConnection(connection) : inherited;
+    proxy = Proxy.newProxyInstance(JdbcProxy.class.getClassLoader(), types, this);
   }
 
   static DataSource follow(DataSource source) {
-    if (hookOf(source) != null) {
+    if (handlerOf(source) != null) {
       return source;
     }
     // A container closes the pool through the object that it was given.
     Class<?> also = source instanceof AutoCloseable ? AutoCloseable.class : Wrapper.class;
-    return (DataSource) new Hook(source, null, "", DataSource.class, also).proxy;
+    return (DataSource) new JdbcProxy(source, null, "", DataSource.class, also).proxy;
   }
 
   @Override
@@ -86,16 +91,16 @@ final class Hook implements InvocationHandler {
       return self == arguments[0];
     }
     for (int i = 0; i < arguments.length; i++) {
-      Hook hook = hookOf(arguments[i]); // the driver recognizes its own arrays
-      arguments[i] = hook == null ? arguments[i] : hook.target;
+      JdbcProxy handler = handlerOf(arguments[i]); // The driver recognizes only its own arrays.
+      arguments[i] = handler == null ? arguments[i] : handler.target;
     }
-    Guard.Call call = () -> call(method, arguments);
+    Call call = () -> call(method, arguments);
     if (name.equals("isWrapperFor") || name.equals("unwrap")) {
       return unwrap(name.equals("unwrap"), arguments[0], call);
     }
-    Object result = guard == null ? connect(name, call) : route(guard, name, arguments, call);
+    Object result = hooked == null ? connect(name, call) : route(hooked, name, arguments, call);
     if (result instanceof OutputStream stream && target instanceof Blob) {
-      return new LargeObjectStream(stream, requireNonNull(guard));
+      return new LargeObjectStream(stream, requireNonNull(hooked));
     }
     Class<?> declared = method.getReturnType();
     return result != null && (declared.isInterface() || declared == Object.class)
@@ -103,69 +108,71 @@ final class Hook implements InvocationHandler {
         : result;
   }
 
-  private static @Nullable Object connect(String name, Guard.Call call) throws SQLException {
+  private static @Nullable Object connect(String name, Call call) throws SQLException {
     try {
       return call.call();
     } catch (SQLException e) {
       if (name.equals("getConnection")) {
-        Guard.failJobs();
+        HookedConnection.failJobs();
       }
       throw e;
     }
   }
 
-  private @Nullable Object route(Guard guard, String name, Object[] arguments, Guard.Call call)
-      throws SQLException {
+  private @Nullable Object route(
+      HookedConnection hooked, String name, Object[] arguments, Call call) throws SQLException {
     if (target instanceof ResultSet rows) {
-      return onRows(guard, rows, name, call);
+      return onRows(hooked, rows, name, call);
     } else if (target instanceof Statement statement) {
-      return onStatement(guard, statement, name, arguments, call);
+      return onStatement(hooked, statement, name, arguments, call);
     } else if (target instanceof Connection) {
-      return onConnection(guard, name, arguments, call);
+      return onConnection(hooked, name, arguments, call);
     }
     boolean writes = isLargeObject(target) && (name.startsWith("set") || name.equals("truncate"));
-    return writes ? guard.write(call) : guard.pass(call);
+    return writes ? hooked.write(call) : hooked.pass(call);
   }
 
   private static @Nullable Object onConnection(
-      Guard guard, String name, Object[] arguments, Guard.Call call) throws SQLException {
+      HookedConnection hooked, String name, Object[] arguments, Call call) throws SQLException {
     return switch (name) {
-      case "commit" -> guard.commit(call);
+      case "commit" -> hooked.commit(call);
       case "setAutoCommit" -> {
         if (!(Boolean) arguments[0]) {
-          yield guard.pass(call);
+          yield hooked.pass(call);
         }
-        yield guard.hasBroken() ? null : guard.commit(call); // as a part of the clean-up
+        // After a break, this call is a part of the clean-up, which must not throw.
+        yield hooked.hasBroken() ? null : hooked.commit(call);
       }
-      case "close", "abort" -> guard.close(call, name.equals("abort"));
-      case "setSavepoint" -> guard.execute(() -> new Control(Kind.SAVEPOINT, ""), null, call);
+      case "close", "abort" -> hooked.close(call, name.equals("abort"));
+      case "setSavepoint" -> hooked.execute(() -> new Control(Kind.SAVEPOINT, ""), null, call);
       case "releaseSavepoint" ->
-          guard.execute(() -> Control.of(Kind.RELEASE, (Savepoint) arguments[0]), null, call);
+          hooked.execute(() -> Control.of(Kind.RELEASE, (Savepoint) arguments[0]), null, call);
       case "rollback" ->
           arguments.length == 0
-              ? guard.rollBack(call)
-              : guard.execute(
+              ? hooked.rollBack(call)
+              : hooked.execute(
                   () -> Control.of(Kind.ROLLBACK_TO, (Savepoint) arguments[0]), null, call);
-      default -> guard.pass(call);
+      default -> hooked.pass(call);
     };
   }
 
   private @Nullable Object onStatement(
-      Guard guard, Statement statement, String name, Object[] arguments, Guard.Call call)
+      HookedConnection hooked, Statement statement, String name, Object[] arguments, Call call)
       throws SQLException {
     if (name.startsWith("execute") && name.endsWith("Batch")) {
       try {
-        return guard.execute(() -> Control.of(batch), statement, call);
+        return hooked.execute(() -> Control.of(batch), statement, call);
       } finally {
         batch.clear();
-        Guard.attempt(statement::clearBatch); // or a refused batch would go with the next one
+        // The driver would send a refused batch together with the next one.
+        SqlErrors.attempt(statement::clearBatch);
       }
     } else if (name.startsWith("execute")) {
-      return guard.execute(() -> Control.of(List.of(sql(arguments))), statement, call);
+      return hooked.execute(() -> Control.of(List.of(sql(arguments))), statement, call);
     } else if (arguments.length > 1 && isLargeObject(arguments[1]) && !name.endsWith("Stream")) {
-      return guard.write(call); // the driver stores it at once
+      return hooked.write(call); // The driver stores a large object at once.
     }
-    Object result = guard.pass(call);
+    Object result = hooked.pass(call);
     if (name.equals("addBatch")) {
       batch.add(sql(arguments));
     } else if (name.equals("clearBatch")) {
@@ -174,44 +181,45 @@ final class Hook implements InvocationHandler {
     return result;
   }
 
-  private static @Nullable Object onRows(Guard guard, ResultSet rows, String name, Guard.Call call)
-      throws SQLException {
+  private static @Nullable Object onRows(
+      HookedConnection hooked, ResultSet rows, String name, Call call) throws SQLException {
     return switch (name) {
       case "insertRow", "updateRow", "deleteRow", "refreshRow" ->
-          guard.execute(() -> Control.STATEMENT, null, call);
+          hooked.execute(() -> Control.STATEMENT, null, call);
       case "next", "isLast" ->
-          !rows.isClosed() && rows.getFetchSize() > 0 ? guard.fetch(call) : guard.pass(call);
+          !rows.isClosed() && rows.getFetchSize() > 0 ? hooked.fetch(call) : hooked.pass(call);
       default -> {
         // Only its result shows that getObject has run the query of a refcursor.
-        Object result = guard.pass(call);
-        yield result instanceof ResultSet ? guard.fetch(() -> result) : result;
+        Object result = hooked.pass(call);
+        yield result instanceof ResultSet ? hooked.fetch(() -> result) : result;
       }
     };
   }
 
-  private @Nullable Object unwrap(boolean wantsObject, Object type, Guard.Call call)
-      throws SQLException {
-    Object own = guard == null ? proxy : guard;
-    if (type == Guard.class || (guard == null && type == DataSource.class)) {
+  private @Nullable Object unwrap(boolean wantsObject, Object type, Call call) throws SQLException {
+    Object own = hooked == null ? proxy : hooked;
+    if (type == HookedConnection.class || (hooked == null && type == DataSource.class)) {
       if (!wantsObject) {
         return true;
       }
-      return guard != null && ((Wrapper) target).isWrapperFor(Guard.class) ? call.call() : own;
+      return hooked != null && ((Wrapper) target).isWrapperFor(HookedConnection.class)
+          ? call.call()
+          : own;
     }
-    return wantsObject && guard != null ? guard.unwrap(call) : call.call();
+    return wantsObject && hooked != null ? hooked.unwrap(call) : call.call();
   }
 
   private Object wrap(Object result, Class<?> declared, String sql) {
-    for (Hook hook = this; hook != null; hook = hook.parent) {
+    for (JdbcProxy handler = this; handler != null; handler = handler.parent) {
       // Some of a pool's objects lead to the driver's connection instead of the pool's.
-      if (hook.target == result
-          || (result instanceof Connection && hook.target instanceof Connection)) {
-        return hook.proxy;
+      if (handler.target == result
+          || (result instanceof Connection && handler.target instanceof Connection)) {
+        return handler.proxy;
       }
     }
     for (Class<?> type : WRAPPED) {
       if (type.isInstance(result) && declared.isAssignableFrom(type)) {
-        return new Hook(result, this, sql, type).proxy;
+        return new JdbcProxy(result, this, sql, type).proxy;
       }
     }
     return result;
@@ -244,19 +252,19 @@ final class Hook implements InvocationHandler {
         || value instanceof Reader;
   }
 
-  private static @Nullable Hook hookOf(@Nullable Object value) {
-    return value instanceof Proxy && Proxy.getInvocationHandler(value) instanceof Hook hook
-        ? hook
+  private static @Nullable JdbcProxy handlerOf(@Nullable Object value) {
+    return value instanceof Proxy && Proxy.getInvocationHandler(value) instanceof JdbcProxy handler
+        ? handler
         : null;
   }
 
-  /** The stream may be older than the block. */
+  /** Asserts before each write, because the stream may be older than the block. */
   private static final class LargeObjectStream extends FilterOutputStream {
-    private final Guard guard;
+    private final HookedConnection hooked;
 
-    LargeObjectStream(OutputStream stream, Guard guard) {
+    LargeObjectStream(OutputStream stream, HookedConnection hooked) {
       super(stream);
-      this.guard = guard;
+      this.hooked = hooked;
     }
 
     @Override
@@ -267,7 +275,7 @@ final class Hook implements InvocationHandler {
     @Override
     public void write(byte[] bytes, int offset, int length) throws IOException {
       try {
-        guard.write(() -> null);
+        hooked.write(() -> null);
       } catch (SQLException e) {
         throw new IOException(e);
       }

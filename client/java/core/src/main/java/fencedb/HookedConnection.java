@@ -1,5 +1,6 @@
 package fencedb;
 
+import fencedb.AssertedStatement.Call;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
@@ -8,22 +9,19 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * What happens around each call on one connection. It decides anew each time, as blocks come and
- * go.
+ * What the hook knows of one connection. For each call, it decides anew whether the call concerns
+ * an owner and which transaction it belongs to, because blocks come and go.
  */
-final class Guard {
-  /** The application's call, on the wrapped object. */
-  interface Call {
-    @Nullable Object call() throws SQLException;
-  }
+final class HookedConnection {
 
   private final Connection connection;
   // Threads may share a connection, and no call may slip into another's added transaction.
   private final ReentrantLock lock = new ReentrantLock();
-  private volatile @Nullable Transaction transaction;
-  private volatile boolean hasBroken; // in an owner's transaction, which the server rolls back
+  private volatile @Nullable OpenTransaction transaction;
+  // The connection has broken in an owner's transaction, so the server rolls that back.
+  private volatile boolean hasBroken;
 
-  Guard(Connection connection) {
+  HookedConnection(Connection connection) {
     this.connection = connection;
   }
 
@@ -37,11 +35,14 @@ final class Guard {
     }
   }
 
-  /** Of several guards, the innermost acts. To ask earlier would make a lazy proxy connect. */
+  /**
+   * Of several hooks on one connection, only the innermost acts. This asks for it only inside a
+   * block, because the question makes a lazy proxy connect.
+   */
   private boolean isConcerned() throws SQLException {
     return transaction != null
-        || (!Block.current().isEmpty()
-            && (connection.isClosed() || !connection.isWrapperFor(Guard.class)));
+        || (!CurrentBlock.all().isEmpty()
+            && (connection.isClosed() || !connection.isWrapperFor(HookedConnection.class)));
   }
 
   /** A call that runs SQL of the application, which is read only if it concerns an owner. */
@@ -58,13 +59,15 @@ final class Guard {
               "an owner cannot send BEGIN, COMMIT or ROLLBACK as SQL, or mix transaction control"
                   + " with other statements; use the methods of Connection");
       case SETTING, SET_TRANSACTION, RELEASE, ROLLBACK_TO -> {
-        Transaction open = transaction; // these store nothing, and a clean-up needs them
-        return open == null ? call.call() : open.execute(control, statement, call);
+        OpenTransaction open = transaction; // These store nothing, and a clean-up needs them.
+        return open == null
+            ? call.call()
+            : AssertedStatement.execute(open, control, statement, call);
       }
       default -> require();
     }
     if (transaction != null || !connection.getAutoCommit()) {
-      return join().execute(control, statement, call);
+      return AssertedStatement.execute(join(), control, statement, call);
     }
     requireNoBegin();
     return control.kind() == Control.Kind.STATEMENT ? alone(control, statement, call) : call.call();
@@ -78,7 +81,7 @@ final class Guard {
     connection.setAutoCommit(false);
     try {
       setFetchSize(statement, 0);
-      Object result = join().execute(control, statement, call);
+      Object result = AssertedStatement.execute(join(), control, statement, call);
       commitAsserted();
       return result;
     } catch (RuntimeException | Error e) {
@@ -88,8 +91,8 @@ final class Guard {
       if (transaction != null) {
         rollBackOrAbort();
       }
-      attempt(() -> connection.setAutoCommit(true));
-      attempt(() -> setFetchSize(statement, fetchSize));
+      SqlErrors.attempt(() -> connection.setAutoCommit(true));
+      SqlErrors.attempt(() -> setFetchSize(statement, fetchSize));
     }
   }
 
@@ -104,7 +107,9 @@ final class Guard {
     return either(
         call,
         () ->
-            transaction == null && connection.getAutoCommit() && !isInTransaction()
+            transaction == null
+                    && connection.getAutoCommit()
+                    && !PgjdbcAdapter.isInTransaction(connection)
                 ? call.call()
                 : fence(Control.STATEMENT, null, call));
   }
@@ -114,7 +119,7 @@ final class Guard {
     return either(
         call,
         () ->
-            transaction != null || isInTransaction()
+            transaction != null || PgjdbcAdapter.isInTransaction(connection)
                 ? fence(Control.FETCH, null, call)
                 : call.call());
   }
@@ -126,7 +131,7 @@ final class Guard {
         () -> unwrapped,
         () -> {
           if (transaction == null && connection.getAutoCommit()) {
-            throw Transaction.error(
+            throw SqlErrors.error(
                 "25P01",
                 "an owner cannot unwrap in autocommit, where nothing would fence its writes;"
                     + " begin a transaction, or use Fence.unfenced");
@@ -138,9 +143,9 @@ final class Guard {
   void enlist() throws SQLException {
     write(
         () -> {
-          Transaction open = transaction;
+          OpenTransaction open = transaction;
           if (open != null) {
-            for (Block block : Block.current()) {
+            for (CurrentBlock block : CurrentBlock.all()) {
               open.join(block).enlist();
             }
           }
@@ -153,7 +158,7 @@ final class Guard {
     try {
       return call.call();
     } catch (SQLException e) {
-      Transaction open = transaction;
+      OpenTransaction open = transaction;
       if (open == null && hasBroken) {
         require();
       }
@@ -161,16 +166,17 @@ final class Guard {
     }
   }
 
-  /** Either commit() or setAutoCommit(true). */
+  /** A call that commits, which is commit() or setAutoCommit(true). */
   @Nullable Object commit(Call call) throws SQLException {
     return either(
         call,
         () -> {
-          if (transaction == null && (connection.getAutoCommit() || !isInTransaction())) {
+          if (transaction == null
+              && (connection.getAutoCommit() || !PgjdbcAdapter.isInTransaction(connection))) {
             return call.call();
           }
           commitAsserted();
-          attempt(call::call); // it sends nothing, but a pool keeps track
+          SqlErrors.attempt(call::call); // The driver sends nothing, but a pool keeps track.
           return null;
         });
   }
@@ -180,10 +186,10 @@ final class Guard {
     String sqlState = "";
     try {
       require();
-      join().commit();
+      AssertedCommit.send(join());
       hasCommitted = true;
     } catch (SQLException e) {
-      sqlState = Transaction.stateOf(e);
+      sqlState = SqlErrors.stateOf(e);
       if (e.getCause() instanceof FenceException.Refused refusal) {
         throw new SQLException(
             "the transaction was rolled back: " + e.getMessage(), e.getSQLState(), refusal);
@@ -199,7 +205,7 @@ final class Guard {
     }
   }
 
-  /** A transaction that is left open would be committed by the next setAutoCommit(true). */
+  /** Ends the transaction in any case, because the next setAutoCommit(true) would commit it. */
   private void rollBackOrAbort() {
     try {
       rollBack(
@@ -208,21 +214,21 @@ final class Guard {
             return null;
           });
     } catch (SQLException e) {
-      attempt(() -> connection.abort(Runnable::run));
+      SqlErrors.attempt(() -> connection.abort(Runnable::run));
     }
   }
 
-  /** A broken connection has rolled back, and its error would hide the one that says why. */
+  /** Rolls back. A broken connection's error is dropped, because it would hide the first error. */
   @Nullable Object rollBack(Call call) throws SQLException {
     lock.lock();
-    Transaction open = transaction;
+    OpenTransaction open = transaction;
     try {
       if (open != null) {
-        open.assertions.forEach(Assertion::beforeRollback);
+        open.parts.forEach(HookedTransaction::beforeRollback);
       }
       return call.call();
     } catch (SQLException e) {
-      hasBroken |= open != null && Transaction.isBroken(e);
+      hasBroken |= open != null && SqlErrors.isBroken(e);
       if (!hasBroken) {
         throw e;
       }
@@ -242,9 +248,9 @@ final class Guard {
       return rollBack(call);
     }
     call.call();
-    Transaction open = transaction;
+    OpenTransaction open = transaction;
     if (open != null) {
-      attempt(() -> connection.abort(Runnable::run));
+      SqlErrors.attempt(() -> connection.abort(Runnable::run));
       rollBackOrAbort();
     }
     return null;
@@ -255,53 +261,43 @@ final class Guard {
   }
 
   private void require() throws SQLException {
-    for (Block block : Block.current()) {
+    for (CurrentBlock block : CurrentBlock.all()) {
       block.require();
     }
-    Transaction open = transaction;
+    OpenTransaction open = transaction;
     if (open != null) {
       open.require();
     }
   }
 
   private void requireNoBegin() throws SQLException {
-    if (isInTransaction()) {
+    if (PgjdbcAdapter.isInTransaction(connection)) {
       throw reject(
           "an owner cannot use a transaction that BEGIN has opened as SQL; use"
               + " setAutoCommit(false)");
     }
   }
 
-  /** JDBC has no such question, but forbids this call in a transaction. It sends nothing. */
-  private boolean isInTransaction() {
-    try {
-      connection.setReadOnly(connection.isReadOnly());
-      return false;
-    } catch (SQLException e) {
-      return true;
-    }
-  }
-
-  private Transaction join() throws SQLException {
-    Transaction open = transaction;
+  private OpenTransaction join() throws SQLException {
+    OpenTransaction open = transaction;
     if (open == null) {
-      transaction = open = new Transaction(connection);
+      transaction = open = new OpenTransaction(connection);
     }
-    for (Block block : Block.current()) {
+    for (CurrentBlock block : CurrentBlock.all()) {
       open.join(block);
     }
     return open;
   }
 
   private void fail(String sqlState) {
-    Transaction open = transaction;
+    OpenTransaction open = transaction;
     if (open != null) {
       open.failed(sqlState);
     }
   }
 
   private void end() {
-    Transaction open = transaction;
+    OpenTransaction open = transaction;
     transaction = null;
     if (open != null) {
       open.end();
@@ -310,23 +306,15 @@ final class Guard {
 
   private static SQLException reject(String message) {
     failJobs();
-    return Transaction.error("25000", message);
+    return SqlErrors.error("25000", message);
   }
 
-  /** What could not even be sent may have been a write. */
+  /** Tells the current jobs of a call that could not even be sent, which may have been a write. */
   static void failJobs() {
-    for (Block block : Block.current()) {
+    for (CurrentBlock block : CurrentBlock.all()) {
       if (block.hold.job != null) {
-        block.hold.job.fail();
+        block.hold.job.note(JobSteps::withFailure);
       }
-    }
-  }
-
-  static void attempt(Fence.Action<SQLException> action) {
-    try {
-      action.run();
-    } catch (SQLException ignored) {
-      // The outcome is decided, and the next call will find that the connection is closed.
     }
   }
 }

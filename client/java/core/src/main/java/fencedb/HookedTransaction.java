@@ -5,11 +5,22 @@ import java.util.ArrayList;
 import java.util.List;
 
 /** One owner's part in one transaction: its assertion, and what it means for the owner's job. */
-final class Assertion {
+final class HookedTransaction implements OpenStep {
+  /**
+   * The first statement leads from UNASSERTED to one of the others. A rollback to a savepoint that
+   * is older than the assertion leads back, and so does whatever may end READ_ONLY.
+   */
   private enum State {
-    DUE,
-    MADE,
-    SKIPPED
+    UNASSERTED,
+    ASSERTED,
+    READ_ONLY
+  }
+
+  /** What has aborted the transaction, until a rollback to a savepoint revives it. */
+  private enum Abort {
+    NONE,
+    VIOLATED_CONSTRAINT,
+    OTHER_ERROR
   }
 
   // The server says which transaction is read-only, because the driver's flag can be wrong.
@@ -22,7 +33,7 @@ final class Assertion {
           + IF_WRITABLE;
   // Every assertion takes a transaction ID, so only the locks tell whether the application wrote.
   // A table that it has dropped has no row in pg_class.
-  private static final String WROTE =
+  private static final String HOLDS_WRITE_LOCK =
       """
       EXISTS (SELECT FROM pg_catalog.pg_locks AS l
         WHERE l.pid = pg_catalog.pg_backend_pid() AND l.locktype = 'relation'
@@ -33,33 +44,41 @@ final class Assertion {
       """;
 
   final Hold hold;
-  final Transaction transaction;
+  private final OpenTransaction transaction;
   private final Runnable stopListening;
   private final List<Object> laterSavepoints = new ArrayList<>();
-  private volatile State state = State.DUE;
-  private volatile int failuresBefore; // of the job, when its work last used the transaction
+  private volatile State state = State.UNASSERTED;
+  private Abort abort = Abort.NONE;
+  private volatile int failuresBefore; // The job had so many when its work last sent a statement.
   private int statements;
-  private boolean hasFailed;
-  private boolean isViolation;
   private boolean isEnlisted;
-  private boolean wrote;
+
+  // The server answers these two with the COMMIT, or before a rollback.
+  private boolean holdsWriteLock;
   private boolean carriesMark;
 
-  Assertion(Hold hold, Transaction transaction) {
+  HookedTransaction(Hold hold, OpenTransaction transaction) {
     this.hold = hold;
     this.transaction = transaction;
     stopListening = hold.lease.onLoss(() -> transaction.stop(hold.lease.session.timing));
   }
 
-  boolean isSkipped() {
-    return state == State.SKIPPED;
+  @Override
+  public boolean isReadOnly() {
+    return state == State.READ_ONLY;
   }
 
-  boolean isAfter(int failures) {
-    return failuresBefore >= failures;
+  @Override
+  public long idleFor() {
+    return transaction.idleFor();
   }
 
-  /** A framework may hold changes that it has not yet sent, and a rollback would lose them. */
+  @Override
+  public JobSteps ifCommitted(JobSteps steps) {
+    return steps.withMadeUp(failuresBefore);
+  }
+
+  /** Notes that a framework may hold changes that it has not sent, which a rollback would lose. */
   void enlist() {
     isEnlisted = true;
   }
@@ -68,18 +87,18 @@ final class Assertion {
     statements += count;
     if (hold.job != null
         && count > 0
-        && Block.current().stream().anyMatch(one -> one.hold == hold)) {
-      failuresBefore = hold.job.failures();
+        && CurrentBlock.all().stream().anyMatch(one -> one.hold == hold)) {
+      failuresBefore = hold.job.steps().failures();
     }
   }
 
-  void addIfDue(RoundTrip trip) {
-    if (state == State.DUE) {
+  void addAssertionIfDue(RoundTrip trip) {
+    if (state == State.UNASSERTED) {
       trip.add(
           ASSERT,
           hold.lease::bind,
           id -> {
-            state = id == null ? State.SKIPPED : State.MADE;
+            state = id == null ? State.READ_ONLY : State.ASSERTED;
             transaction.identify(id);
             laterSavepoints.clear();
             hold.lease.progress();
@@ -88,26 +107,34 @@ final class Assertion {
   }
 
   /** Asserts again, so that safety does not depend on how well the hook has followed savepoints. */
-  void addToCommit(RoundTrip trip, boolean mayCallFence) {
-    if (mayCallFence || state != State.MADE) {
+  void addToCommit(RoundTrip trip) {
+    // Another role may not be allowed to call Fence. The server still checks the first assertion.
+    boolean mayCallFence = !transaction.hasSetRole();
+    if (mayCallFence || state != State.ASSERTED) {
       trip.add(ASSERT, hold.lease::bind, id -> {});
     }
     Job job = hold.job;
     if (job == null) {
       return;
     }
-    boolean mustWrite = job.hasFailed();
+    JobSteps steps = job.steps();
+    boolean mustWrite = steps.hasFailed();
     if (mustWrite) {
-      askWhetherItWrote(trip);
+      askForWriteLock(trip);
     }
-    if (mayCallFence && job.awaitsMark() && (!mustWrite || isAfter(job.failures()))) {
-      String sql = Job.FINISH + IF_WRITABLE + (mustWrite ? " AND " + WROTE : "");
+    if (mayCallFence
+        && job.awaitsCommit()
+        && JobVerdict.of(ifCommitted(steps), List.of()).isDone()) {
+      String sql = Job.FINISH + IF_WRITABLE + (mustWrite ? " AND " + HOLDS_WRITE_LOCK : "");
       trip.add(sql, job::bind, row -> carriesMark = row != null);
     }
   }
 
-  private void askWhetherItWrote(RoundTrip trip) {
-    trip.add("SELECT 1 WHERE " + WROTE, (statement, first) -> first, row -> wrote = row != null);
+  private void askForWriteLock(RoundTrip trip) {
+    trip.add(
+        "SELECT 1 WHERE " + HOLDS_WRITE_LOCK,
+        RoundTrip.NO_PARAMETERS,
+        row -> holdsWriteLock = row != null);
   }
 
   boolean isUndoneBy(Control control) {
@@ -118,8 +145,8 @@ final class Assertion {
   /** Follows a statement that has succeeded. */
   void follow(Control control) {
     // A setting, or the end of a savepoint, can make a transaction writable again.
-    if (isUndoneBy(control) || (isSkipped() && control.kind() != Control.Kind.STATEMENT)) {
-      state = State.DUE;
+    if (isUndoneBy(control) || (isReadOnly() && control.kind() != Control.Kind.STATEMENT)) {
+      state = State.UNASSERTED;
     }
     int at = laterSavepoints.lastIndexOf(control.savepoint());
     switch (control.kind()) {
@@ -127,38 +154,38 @@ final class Assertion {
       case RELEASE -> laterSavepoints.subList(Math.max(at, 0), laterSavepoints.size()).clear();
       case ROLLBACK_TO -> {
         laterSavepoints.subList(at + 1, laterSavepoints.size()).clear();
-        hasFailed = false;
+        abort = Abort.NONE;
       }
       default -> {}
     }
   }
 
   void failed(String sqlState) {
-    isViolation = !hasFailed && sqlState.startsWith("23");
-    hasFailed = true;
+    boolean isViolation = abort == Abort.NONE && sqlState.startsWith("23");
+    abort = isViolation ? Abort.VIOLATED_CONSTRAINT : Abort.OTHER_ERROR;
   }
 
   /** Tells the job what a rollback is about to lose. */
   void beforeRollback() {
     if (hold.job != null && countsAsWrite()) {
-      hold.job.fail();
+      hold.job.note(JobSteps::withFailure);
     }
   }
 
   private boolean countsAsWrite() {
-    if (hasFailed) {
+    if (abort != Abort.NONE) {
       // The locks are gone. A lone violation is how a job finds that its row is there already.
-      return !isViolation || statements > 1 || isEnlisted;
-    } else if (isSkipped()) {
+      return abort == Abort.OTHER_ERROR || statements > 1 || isEnlisted;
+    } else if (isReadOnly()) {
       return false;
     } else if (isEnlisted || hold.lease.loss() != null) {
       return true;
     }
     try {
       RoundTrip trip = new RoundTrip();
-      askWhetherItWrote(trip);
-      transaction.send(trip);
-      return wrote;
+      askForWriteLock(trip);
+      trip.send(transaction.connection);
+      return holdsWriteLock;
     } catch (SQLException e) {
       return true;
     }
@@ -166,8 +193,8 @@ final class Assertion {
 
   void committed() {
     hold.lease.progress();
-    if (hold.job != null && wrote) {
-      hold.job.makeUp(failuresBefore);
+    if (hold.job != null && holdsWriteLock) {
+      hold.job.note(this::ifCommitted);
     }
     if (hold.job != null && carriesMark) {
       hold.job.marked();

@@ -1,12 +1,13 @@
 package fencedb;
 
+import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.Objects;
 
-/** What pgjdbc's public classes offer beyond JDBC. Reflection keeps that driver optional. */
-final class Pgjdbc {
-  private Pgjdbc() {}
+/** What Fence needs of pgjdbc beyond JDBC's contract. Reflection keeps that driver optional. */
+final class PgjdbcAdapter {
+  private PgjdbcAdapter() {}
 
   /** The Severity, Message, Detail or Hint that the server has sent, or else an empty text. */
   static String field(Throwable error, String name) {
@@ -20,7 +21,19 @@ final class Pgjdbc {
     }
   }
 
-  /** A pooler may give the next call a backend that lacks a named statement. */
+  /**
+   * JDBC has no such question, but pgjdbc refuses this call in a transaction, and sends nothing.
+   */
+  static boolean isInTransaction(Connection connection) {
+    try {
+      connection.setReadOnly(connection.isReadOnly());
+      return false;
+    } catch (SQLException e) {
+      return true;
+    }
+  }
+
+  /** Keeps a statement unnamed, because a pooler may give the next call another backend. */
   static void keepUnnamed(Statement statement) {
     try {
       Class<?> type =

@@ -10,34 +10,34 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import org.jspecify.annotations.Nullable;
 
 /** The code in which an owner is current, and the error that it throws. */
-final class Block {
+final class CurrentBlock {
   /**
    * A thread leaves its own block when that ends. A block that was carried to it stays current, so
    * that a task which outlives the block is refused instead of unfenced.
    */
-  private record Entry(Block block, boolean isCarried) {}
+  private record Entry(CurrentBlock block, boolean isCarried) {}
 
-  // Not inheritable, because a pool's thread would keep its first owner for ever.
+  // This is not inheritable, because a pool's thread would keep its first owner for ever.
   private static final ThreadLocal<List<Entry>> ENTRIES = ThreadLocal.withInitial(List::of);
 
   final Hold hold;
   private final @Nullable Job job;
   private final List<Hold> enclosing =
-      current().stream().filter(block -> !block.isEnded()).map(block -> block.hold).toList();
+      all().stream().filter(block -> !block.isEnded()).map(block -> block.hold).toList();
   private final AtomicBoolean ended = new AtomicBoolean();
   private final Owner owner = new Owner(this);
-  private volatile @Nullable Refused
-      outlived; // a call was refused, as an enclosing block had ended
+  // A call of the work was refused with this, because an enclosing block had ended.
+  private volatile @Nullable Refused outlived;
 
-  private Block(Hold hold, @Nullable Job job) {
+  private CurrentBlock(Hold hold, @Nullable Job job) {
     this.hold = hold;
     this.job = job;
   }
 
   /** Makes the lease's owner current on this thread, until {@link #exit}. */
-  static Block enter(Lease lease, boolean isJob) {
+  static CurrentBlock enter(Lease lease, boolean isJob) {
     Hold hold = Hold.enter(lease, isJob);
-    Block block = new Block(hold, isJob ? hold.job : null);
+    CurrentBlock block = new CurrentBlock(hold, isJob ? hold.job : null);
     List<Entry> entries = new ArrayList<>(ENTRIES.get());
     entries.add(new Entry(block, false));
     ENTRIES.set(entries);
@@ -50,12 +50,12 @@ final class Block {
   }
 
   /** The current blocks, from the outermost. A key's innermost block replaces its ended ones. */
-  static List<Block> current() {
+  static List<CurrentBlock> all() {
     List<Entry> entries = ENTRIES.get();
     if (entries.isEmpty()) {
       return List.of();
     }
-    List<Block> blocks = new ArrayList<>();
+    List<CurrentBlock> blocks = new ArrayList<>();
     for (Entry entry : entries) {
       if (entry.isCarried || !entry.block.isEnded()) {
         blocks.removeIf(one -> one.isEnded() && one.lease().name.equals(entry.block.lease().name));
@@ -67,7 +67,7 @@ final class Block {
 
   /** Calls an action with these blocks current, and no others. */
   static <T extends @Nullable Object, E extends Throwable> T within(
-      List<Block> blocks, Fence.Call<T, E> action) throws E {
+      List<CurrentBlock> blocks, Fence.Call<T, E> action) throws E {
     List<Entry> before = ENTRIES.get();
     ENTRIES.set(blocks.stream().map(block -> new Entry(block, true)).toList());
     try {
@@ -77,7 +77,8 @@ final class Block {
     }
   }
 
-  static <E extends Throwable> void runWithin(List<Block> blocks, Fence.Action<E> action) throws E {
+  static <E extends Throwable> void runWithin(List<CurrentBlock> blocks, Fence.Action<E> action)
+      throws E {
     within(
         blocks,
         () -> {
@@ -88,7 +89,7 @@ final class Block {
 
   static Executor carry(Executor executor) {
     return task -> {
-      List<Block> blocks = current();
+      List<CurrentBlock> blocks = all();
       executor.execute(() -> runWithin(blocks, task::run));
     };
   }
@@ -113,10 +114,8 @@ final class Block {
               + lease().name
               + "; wait for it inside the block, or start it in Fence.unfenced";
       Refused refusal = new Refused(message, "ZF003", null);
-      current().stream()
-          .filter(block -> !block.isEnded())
-          .forEach(block -> block.outlived = refusal);
-      throw Hold.asSql(refusal);
+      all().stream().filter(block -> !block.isEnded()).forEach(block -> block.outlived = refusal);
+      throw SqlErrors.asSql(refusal);
     }
     hold.require();
   }
@@ -133,6 +132,17 @@ final class Block {
     }
   }
 
+  /** Runs the work, and ends the block. */
+  <E extends Throwable> void run(Work<E> work) throws E {
+    try {
+      work.run(owner);
+    } catch (Throwable failure) {
+      exit(failure);
+      throw failure;
+    }
+    exit(null);
+  }
+
   /**
    * Ends the block, from any thread. It throws only what must replace the work's own outcome.
    *
@@ -146,10 +156,10 @@ final class Block {
         ENTRIES.get().stream().filter(one -> one.isCarried || !one.block.isEnded()).toList());
     try {
       if (failure == null && job != null && job.isFinishedByWork()) {
-        return; // the run counts, whatever has happened since
+        return; // The run counts, whatever has happened since.
       }
       // A refusal in place of an unknown outcome would invite a retry that writes twice.
-      if (!(failure instanceof Error) && !Transaction.isUnknownOutcome(failure)) {
+      if (!(failure instanceof Error) && !SqlErrors.isUnknownOutcome(failure)) {
         hold.throwLoss(failure);
         enclosing.forEach(outer -> outer.throwLoss(failure));
         Refused refusal = outlived;
@@ -158,7 +168,7 @@ final class Block {
         }
       }
       if (failure == null && job != null) {
-        job.workEnded(hold.assertions());
+        job.workReturned(hold.openSteps());
       }
     } finally {
       hold.exit();

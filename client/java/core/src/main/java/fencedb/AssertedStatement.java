@@ -1,0 +1,50 @@
+package fencedb;
+
+import java.sql.SQLException;
+import java.sql.Savepoint;
+import java.sql.Statement;
+import org.jspecify.annotations.Nullable;
+
+/** Runs one call of the application in a transaction: it asserts the owners first, then sends. */
+final class AssertedStatement {
+  /** The application's call, on the wrapped object. */
+  interface Call {
+    @Nullable Object call() throws SQLException;
+  }
+
+  private AssertedStatement() {}
+
+  static @Nullable Object execute(
+      OpenTransaction transaction, Control control, @Nullable Statement statement, Call call)
+      throws SQLException {
+    transaction.parts.forEach(part -> part.count(control.statements()));
+    transaction.beginStatement(statement);
+    try {
+      prepare(transaction, control);
+      Object result = call.call();
+      transaction.follow(
+          result instanceof Savepoint set ? Control.of(control.kind(), set) : control);
+      return result;
+    } catch (SQLException e) {
+      transaction.failed(SqlErrors.stateOf(e));
+      throw transaction.explain(e);
+    } finally {
+      transaction.endStatement();
+    }
+  }
+
+  private static void prepare(OpenTransaction transaction, Control control) throws SQLException {
+    switch (control.kind()) {
+      case STATEMENT, SAVEPOINT, ROLE -> {
+        RoundTrip trip = new RoundTrip();
+        transaction.parts.forEach(part -> part.addAssertionIfDue(trip));
+        trip.send(transaction.connection);
+      }
+      case ROLLBACK_TO ->
+          transaction.parts.stream()
+              .filter(part -> part.isUndoneBy(control))
+              .forEach(HookedTransaction::beforeRollback);
+      default -> {} // SET and LOCK go first, because an assertion takes the snapshot.
+    }
+  }
+}
