@@ -1,6 +1,7 @@
 """Fence for Python: the SQLite extension, and ownership of keys through psycopg 3 or sqlite3."""
 # A folder imports only the shared modules, itself, and the folders before it in this order:
-# _connection, _lease, _transaction, _fleet. docs/internals/client-protocol.md has their rules.
+# _connection, _lease, _transaction, _storage, _hook, _fleet. Their rules are in
+# docs/internals/client-protocol.md.
 from ._async_owner import AsyncOwner
 from ._async_session import AsyncSession
 from ._current import carry, unfenced

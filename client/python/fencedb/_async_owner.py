@@ -6,14 +6,15 @@ from typing import AsyncIterator, Awaitable, Callable, Generic, overload
 
 from ._arguments import Duration, Key, seconds
 from ._errors import FenceError
+from ._hook.current_block import end_innermost, raise_instead
+from ._hook.end_of_block import end_ownership
 from ._lease.session_state import SessionState
 from ._owner import AsyncPsycopg, Base, Connection, Entry, as_bytes
 from ._runtime import Tasks
-from ._transaction import oplog, values
-from ._transaction.block import end_innermost, raise_instead
-from ._transaction.of_application import assert_on, finish_on, leave
-from ._transaction.of_owner import Transaction
-from ._transaction.owner_calls import Ownership
+from ._storage import oplog, values
+from ._transaction.of_application import assert_on, finish_on
+from ._transaction.of_owner import OwnTransaction
+from ._transaction.ownership import Ownership
 
 
 class AsyncOwner(Base, Generic[Connection]):
@@ -50,7 +51,8 @@ class AsyncOwner(Base, Generic[Connection]):
 
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         final = await end_innermost(self._blocks, error, awaits=True)
-        await self._end(self._in_turn(lambda: leave(self._ownership, final), releasing=False))
+        await self._end(self._in_turn(lambda: end_ownership(self._ownership, final),
+                                      releasing=False))
         raise_instead(final, error)
 
     async def release(self) -> None:
@@ -119,7 +121,7 @@ class AsyncOwner(Base, Generic[Connection]):
     async def transaction(self) -> AsyncIterator[Connection]:
         """`Owner.transaction` for asyncio."""
         async with self._turn.hold():
-            transaction = Transaction(self._ownership)
+            transaction = OwnTransaction(self._ownership)
             db = (await transaction.begin()).db
             try:
                 yield db

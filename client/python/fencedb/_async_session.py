@@ -23,7 +23,7 @@ from ._owning import Owning
 from ._runtime import Result, Tasks
 from ._session import OnOvertaken, is_due
 from ._transaction.job_steps import JobSteps
-from ._transaction.owner_calls import Ownership
+from ._transaction.ownership import Ownership
 
 if TYPE_CHECKING:
     from ._session import Arguments

@@ -14,6 +14,7 @@ from ._connection import statements as sql
 from ._connection.transient_errors import is_transient
 from ._current import only_within
 from ._errors import ConnectionLost, Contended
+from ._hook.adapter_django import close_old_connections
 from ._lead import AGAIN, Terms
 from ._lease.campaign import acquire
 from ._lease.job import Calls, warn_of_overtaking
@@ -26,9 +27,8 @@ from ._runtime import wake
 from ._signals import Interrupter
 from ._step_down import StepDown
 from ._timing import TERM_INTERVAL
-from ._transaction.hook_django import close_old_connections
 from ._transaction.job_steps import JobSteps
-from ._transaction.owner_calls import Ownership
+from ._transaction.ownership import Ownership
 
 STOP_TIMEOUT = 10  # seconds
 WRONG_WORK = "work must be an async function under AsyncSession, and a plain one under Session"

@@ -6,9 +6,9 @@ from typing import Any, TypeVar
 from ._async_owner import AsyncOwner
 from ._connection.connection import is_a
 from ._errors import SetupError
+from ._hook import adapter_django, adapter_psycopg_pool, adapter_sqlalchemy
+from ._hook.current_block import Block, current_blocks
 from ._owner import Owner
-from ._transaction import hook_django, hook_sqlalchemy, wrapped_pool
-from ._transaction.block import Block, current_blocks
 
 Target = TypeVar("Target")
 
@@ -39,12 +39,12 @@ def follow_owner(target: Target, *, require_owner: bool = False) -> Target:
     if not isinstance(require_owner, bool):
         raise TypeError(f"require_owner must be True or False, not {type(require_owner).__name__}")
     if is_a(target, "psycopg_pool", "ConnectionPool", "AsyncConnectionPool"):
-        wrapped_pool.hook(target, require_owner)
+        adapter_psycopg_pool.hook(target, require_owner)
     elif is_a(target, "sqlalchemy.engine", "Engine") or is_a(target, "sqlalchemy.ext.asyncio",
                                                              "AsyncEngine"):
-        hook_sqlalchemy.hook(target, require_owner)
+        adapter_sqlalchemy.hook(target, require_owner)
     elif hasattr(target, "in_atomic_block"):
-        hook_django.hook(target, require_owner)
+        adapter_django.hook(target, require_owner)
     else:
         raise SetupError("follow_owner takes Django's connection, an engine of SQLAlchemy or a pool"
                          f" of psycopg_pool, not {type(target).__name__}; with anything else, use"

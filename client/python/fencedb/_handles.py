@@ -11,12 +11,12 @@ from ._async_owner import AsyncOwner
 from ._background import STOP_TIMEOUT, WRONG_WORK, Background, Leading, Repeating
 from ._current import require_function
 from ._errors import Refused
+from ._hook.current_block import Using
 from ._lease.session_state import SessionState, all_sessions
 from ._logger import describe
 from ._owner import Connection, Owner
 from ._owning import signature_of
-from ._runtime import finish
-from ._transaction.block import Using
+from ._runtime import run_blocking
 
 Self = TypeVar("Self", bound="BaseHandle")
 Kind = TypeVar("Kind")
@@ -28,7 +28,7 @@ def stop_threads() -> None:
     """Python ends their threads without a release, and a WSGI application has no other hook."""
     for session in all_sessions():
         if not session.runtime.awaits:
-            finish(session.leave_all(session.handles))
+            run_blocking(session.leave_all(session.handles))
 
 
 def checked_name(namespace: str, key: Key) -> tuple[str, str]:
@@ -98,7 +98,7 @@ class Handle(BaseHandle):
             timeout: Seconds after which the key is released although the work still runs. None
                 means no limit.
         """
-        finish(self._background.leave(seconds("timeout", timeout)))
+        run_blocking(self._background.leave(seconds("timeout", timeout)))
 
 
 class AsyncHandle(BaseHandle):

@@ -13,10 +13,10 @@ from ._fleet.hash import shard_of
 from ._fleet.member import Member
 from ._fleet.opened_keys import open_key
 from ._fleet.shard import HeldShard
+from ._hook.current_block import Block
 from ._owner import Base, Connection, Owner
-from ._runtime import finish
+from ._runtime import run_blocking
 from ._signals import on_sigterm
-from ._transaction.block import Block
 
 Kind = TypeVar("Kind", bound="BaseShard")
 
@@ -55,7 +55,7 @@ class Shard(BaseShard, Owner[Connection]):
         Args:
             timeout: Seconds. None means no limit. Only a wait with a limit counts as progress.
         """
-        return finish(self._held.wait_for_stop(timeout))
+        return run_blocking(self._held.wait_for_stop(timeout))
 
     def open(self, namespace: str, key: Key) -> Owner[Connection]:
         """Takes a key of this shard, such as an actor's, from its former owner, and returns the new
@@ -72,7 +72,7 @@ class Shard(BaseShard, Owner[Connection]):
             ValueError: for a key of another shard, or for the fleet's namespace.
             Contended: if the key has a lease.
         """
-        owner: Owner[Connection] = finish(open_key(self._held, namespace, key, Owner._of))
+        owner: Owner[Connection] = run_blocking(open_key(self._held, namespace, key, Owner._of))
         return owner
 
 
@@ -110,7 +110,7 @@ class Admission(Generic[Kind]):
 
     def __exit__(self, kind: object = None, error: BaseException | None = None,
                  traceback: object = None) -> None:
-        finish(self._end(error, awaits=False))
+        run_blocking(self._end(error, awaits=False))
 
     async def __aenter__(self) -> Kind | None:
         return self.__enter__()
@@ -177,13 +177,13 @@ class Fleet(BaseFleet[Shard[Connection]]):
             handle_signals: False leaves SIGTERM to the application.
         """
         with self._on_sigterm(self._member.start_leaving, handle_signals):
-            finish(self._member.wait())
+            run_blocking(self._member.wait())
 
     def leave(self) -> None:
         """Stops every shard, and returns when all have drained and are released. If the database
         cannot be reached, the releases go on in the background. Called from a shard's `work`, it
         returns at once."""
-        finish(self._member.leave())
+        run_blocking(self._member.leave())
 
 
 class AsyncFleet(BaseFleet[AsyncShard[Connection]]):

@@ -15,6 +15,8 @@ from ._async_owner import AsyncOwner
 from ._clock import now
 from ._connection.transient_errors import has_transient_cause, is_of_database
 from ._errors import Conflict, ConnectionLost, Refused, UnknownOutcome
+from ._hook.current_block import Block
+from ._hook.end_of_block import end_ownership
 from ._lease.campaign import acquire
 from ._lease.session_state import SessionState
 from ._lease.states import Lease, State
@@ -22,13 +24,11 @@ from ._lease.stuck_work import Stuck, StuckWorkWatch
 from ._lease.work_pause import NO_PAUSE, doubled_pause, has_full_disk, kept_pause
 from ._logger import describe, summary
 from ._owner import AsyncPsycopg, Base, Connection, Owner, Psycopg
-from ._runtime import Result, Tasks, Threads, finish, never
+from ._runtime import Result, Tasks, Threads, never, run_blocking
 from ._signals import interrupter_of_caller, may_handle_signals, on_sigint, on_sigterm
 from ._step_down import AsyncStepDown, StepDown, Terminated
 from ._timing import TERM_INTERVAL, fleet_interval
-from ._transaction.block import Block
-from ._transaction.of_application import leave
-from ._transaction.owner_calls import Ownership
+from ._transaction.ownership import Ownership
 
 AGAIN = object()  # the result of a term after which the leader campaigns again
 
@@ -108,10 +108,10 @@ class Terms:
                     survivable = isinstance(error, Exception) and await is_survivable(ownership,
                                                                                       error)
                 finally:
-                    await leave(ownership, error)
+                    await end_ownership(ownership, error)
                 raise
             ended = lease.state is State.RELEASED or not lease.loss()
-            await leave(ownership, None)
+            await end_ownership(ownership, None)
             self.pause = NO_PAUSE
             return result if ended else AGAIN
         except Stuck as stuck:
@@ -231,7 +231,7 @@ def lead(connect: Callable[[], Connection], namespace: str, key: Key,
     with on_sigterm(step_down.on_sigterm, handle_signals, step_down.what, "lead",
                     step_down.interrupter), on_sigint(step_down.on_sigint, handle_signals):
         with suppress(Terminated):
-            result: Result = finish(
+            result: Result = run_blocking(
                 terms.run(Owner, namespace, key, work, max_hold, handle_signals))
             return result
     return None

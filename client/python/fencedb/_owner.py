@@ -12,17 +12,18 @@ from ._clock import now
 from ._connection import statements as sql
 from ._connection.transient_errors import refusal_in
 from ._errors import FenceError
+from ._hook.adapter_psycopg_pool import wrap
+from ._hook.current_block import Block, Using, end_innermost, raise_instead
+from ._hook.end_of_block import end_ownership
 from ._lease.campaign import acquire
 from ._lease.session_state import SessionState
 from ._lease.states import State
 from ._logger import escape
-from ._runtime import Threads, Turn, finish
-from ._transaction import oplog, values
-from ._transaction.block import Block, Using, end_innermost, raise_instead
-from ._transaction.of_application import assert_on, finish_on, leave
-from ._transaction.of_owner import Transaction, in_doubt
-from ._transaction.owner_calls import Ownership
-from ._transaction.wrapped_pool import wrap
+from ._runtime import Threads, Turn, run_blocking
+from ._storage import oplog, values
+from ._transaction.of_application import assert_on, finish_on
+from ._transaction.of_owner import OwnTransaction, in_doubt
+from ._transaction.ownership import Ownership
 
 if TYPE_CHECKING:
     import psycopg
@@ -202,15 +203,15 @@ class Owner(Base, Generic[Connection]):
         self._wait = seconds("wait", wait)
 
     def __enter__(self) -> Owner[Connection]:
-        finish(self._enter())
+        run_blocking(self._enter())
         self._begin_block()
         return self
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         """Releases the key, inside the transaction given to assert_on if that is still open. If a
         takeover has ended that transaction, it raises Refused instead of the driver's error."""
-        final = finish(end_innermost(self._blocks, error, awaits=False))
-        self._end_in_turn(lambda: leave(self._ownership, final), releasing=False)
+        final = run_blocking(end_innermost(self._blocks, error, awaits=False))
+        self._end_in_turn(lambda: end_ownership(self._ownership, final), releasing=False)
         raise_instead(final, error)
 
     def release(self) -> None:
@@ -228,8 +229,8 @@ class Owner(Base, Generic[Connection]):
         in_turn = self._turn.acquire(timeout=-1 if limit == math.inf else limit)
         try:
             if not in_turn:
-                finish(self._ownership.give_up_in_use())
-            finish(self._end(ending()))
+                run_blocking(self._ownership.give_up_in_use())
+            run_blocking(self._end(ending()))
         finally:
             if in_turn:
                 self._turn.release()
@@ -240,12 +241,12 @@ class Owner(Base, Generic[Connection]):
         Args:
             timeout: Seconds. None means no limit. Only a wait with a limit counts as progress.
         """
-        return finish(self._ownership.wait_for_loss(timeout))
+        return run_blocking(self._ownership.wait_for_loss(timeout))
 
     def check(self) -> None:
         """Asks the database whether the key is still owned. Raises `Refused` if it is not."""
         with self._turn:
-            finish(self._ownership.check())
+            run_blocking(self._ownership.check())
 
     def assert_on(self, connection: object) -> None:
         """Asserts the key in your own open transaction. Raises `Refused` if the key is lost, and
@@ -258,7 +259,7 @@ class Owner(Base, Generic[Connection]):
             connection: A connection of psycopg, psycopg2, sqlite3 or Django, or a connection or
                 session of SQLAlchemy.
         """
-        finish(assert_on(self._ownership, connection))
+        run_blocking(assert_on(self._ownership, connection))
 
     def finish(self, connection: object) -> None:
         """Asserts the key, and marks the run of `Session.once` as done if this transaction commits.
@@ -266,7 +267,7 @@ class Owner(Base, Generic[Connection]):
         Args:
             connection: Has the job's last transaction open. `Owner.assert_on` lists the types.
         """
-        finish(finish_on(self._ownership, connection))
+        run_blocking(finish_on(self._ownership, connection))
 
     def append(self, payload: bytes | str) -> int:
         """Appends an entry to the key's log and returns its idx. Inside `transaction()` it commits
@@ -284,7 +285,7 @@ class Owner(Base, Generic[Connection]):
             own = getattr(session.pool.local, "connection", None)
             if (own is None or own.busy or own.db is None or lease.error or ownership.connection
                     or ownership.turns or now() >= session.renewal.due_at):
-                return finish(oplog.append(ownership, payload))
+                return run_blocking(oplog.append(ownership, payload))
             # The usual case on SQLite, where the coroutines would add a sixth to the cost.
             idx = ownership.last + 1
             try:
@@ -309,7 +310,7 @@ class Owner(Base, Generic[Connection]):
         """
         while True:
             with self._turn:
-                page = finish(oplog.read_page(self._ownership, from_idx))
+                page = run_blocking(oplog.read_page(self._ownership, from_idx))
             if not page:
                 return
             yield from map(Entry._make, page)
@@ -327,7 +328,7 @@ class Owner(Base, Generic[Connection]):
             value: The content. A str is stored as UTF-8.
         """
         with self._turn:
-            finish(values.put(self._ownership, name, as_bytes(value, "value")))
+            run_blocking(values.put(self._ownership, name, as_bytes(value, "value")))
 
     def get(self, name: str) -> bytes | None:
         """Returns a named value, or None if there is none. It reads from the primary, or inside
@@ -337,7 +338,7 @@ class Owner(Base, Generic[Connection]):
             name: The name that was given to `Owner.put`.
         """
         with self._turn:
-            return finish(values.get(self._ownership, name))
+            return run_blocking(values.get(self._ownership, name))
 
     def trim(self, through_idx: int) -> int:
         """Removes the start of the log for good, and returns the number of entries removed. It
@@ -348,7 +349,7 @@ class Owner(Base, Generic[Connection]):
                 idx, even if no entry is left.
         """
         with self._turn:
-            return finish(oplog.trim(self._ownership, through_idx))
+            return run_blocking(oplog.trim(self._ownership, through_idx))
 
     @contextmanager
     def transaction(self) -> Iterator[Connection]:
@@ -359,10 +360,10 @@ class Owner(Base, Generic[Connection]):
         was stored, and `UnknownOutcome` if the commit got no reply. If the block itself has
         committed, rolled back or closed the connection, it raises a plain `FenceError`."""
         with self._turn:
-            transaction = Transaction(self._ownership)
-            db = finish(transaction.begin()).db
+            transaction = OwnTransaction(self._ownership)
+            db = run_blocking(transaction.begin()).db
             try:
                 yield db
             except BaseException as error:
-                raise finish(transaction.abort(error))
-            finish(transaction.commit())
+                raise run_blocking(transaction.abort(error))
+            run_blocking(transaction.commit())

@@ -16,15 +16,15 @@ from ._arguments import Duration, Key, key_text, schedule, seconds, short_text
 from ._async_owner import AsyncOwner
 from ._current import require_function
 from ._errors import Contended
+from ._hook.current_block import current_blocks
 from ._lease.campaign import acquire
 from ._lease.job import Calls
 from ._lease.session_state import SessionState
 from ._logger import warn_once
 from ._owner import Owner
-from ._runtime import finish
-from ._transaction.block import current_blocks
+from ._runtime import run_blocking
 from ._transaction.job_steps import JobSteps
-from ._transaction.owner_calls import Ownership
+from ._transaction.ownership import Ownership
 
 WRONG_KIND = "owning needs AsyncSession for an async function, and Session for a plain one"
 WRONG_ORDER = "put owning below that decorator"
@@ -95,7 +95,7 @@ class Owning:
         def plain(*arguments: Any, **options: Any) -> Any:
             if not (ownership := self.needed(signature.bind(*arguments, **options))):
                 return function(*arguments, **options)
-            if finish(self.get(ownership)):
+            if run_blocking(self.get(ownership)):
                 with Owner[Any]._of(ownership):
                     return eager(function(*arguments, **options))
 

@@ -1,7 +1,7 @@
 """All that differs between threads and asyncio.
 
 The package's logic is written once, as coroutines. With Threads they block and never suspend, so
-`finish` runs them without an event loop."""
+`run_blocking` runs them without an event loop."""
 from __future__ import annotations
 
 import asyncio
@@ -23,7 +23,7 @@ GiveUp = Callable[[], object]  # ends a wait before its deadline, unless it is `
 Wait = Callable[[Awaitable[Any]], Awaitable[Any]]  # lets the running event loop finish a call
 
 
-def finish(coroutine: Coroutine[Any, Any, Result]) -> Result:
+def run_blocking(coroutine: Coroutine[Any, Any, Result]) -> Result:
     """Runs a coroutine that blocks instead of suspending."""
     try:
         coroutine.send(None)
@@ -61,12 +61,12 @@ class Threads:
     @staticmethod
     def as_work(work: Work) -> Callable[[], Any]:
         """In the form that an application's work has."""
-        return lambda: finish(work())
+        return lambda: run_blocking(work())
 
     @staticmethod
     def spawn(work: Work) -> None:
-        threading.Thread(target=copy_context().run, args=(lambda: finish(work()),), name="fencedb",
-                         daemon=True).start()
+        threading.Thread(target=copy_context().run, args=(lambda: run_blocking(work()),),
+                         name="fencedb", daemon=True).start()
 
     @staticmethod
     async def sleep(seconds: float, sleepers: list[Callable[[], object]],

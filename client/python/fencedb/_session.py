@@ -19,9 +19,9 @@ from ._lease.job import Calls, warn_of_overtaking
 from ._lease.session_state import SessionState
 from ._owner import Connection, Owner, Psycopg
 from ._owning import Owning
-from ._runtime import Result, Threads, finish
+from ._runtime import Result, Threads, run_blocking
 from ._transaction.job_steps import JobSteps
-from ._transaction.owner_calls import Ownership
+from ._transaction.ownership import Ownership
 
 if TYPE_CHECKING:
     from typing_extensions import ParamSpec
@@ -86,7 +86,7 @@ class Session(Generic[Connection]):
         self._state = SessionState(connect, Threads, lease, label, max_stall, max_connections)
 
     def __enter__(self) -> Session[Connection]:
-        finish(self._state.open())
+        run_blocking(self._state.open())
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -95,7 +95,7 @@ class Session(Generic[Connection]):
     def close(self) -> None:
         """Stops every handle, leaves every fleet, releases every key, and closes the connections.
         Each call that is waiting for a key raises RuntimeError."""
-        finish(self._state.close())
+        run_blocking(self._state.close())
 
     def acquire(self, namespace: str, key: Key, wait: Duration | None = None,
                 max_hold: Duration | None = None) -> Owner[Connection]:
@@ -122,7 +122,7 @@ class Session(Generic[Connection]):
                 refused for ten leases without a break.
         """
         ownership = Ownership(self._state, namespace, key, max_hold)
-        finish(acquire(ownership, seconds("wait", wait)))
+        run_blocking(acquire(ownership, seconds("wait", wait)))
         return Owner._of(ownership)
 
     def claim(self, namespace: str, key: Key, epoch: int, max_hold: Duration | None = None,
@@ -144,7 +144,7 @@ class Session(Generic[Connection]):
         """
         writer = new_writer(writer)
         ownership = Ownership(self._state, namespace, key, max_hold)
-        finish(claim(ownership, integer("epoch", epoch), writer))
+        run_blocking(claim(ownership, integer("epoch", epoch), writer))
         return Owner._of(ownership)
 
     @contextmanager
@@ -176,7 +176,7 @@ class Session(Generic[Connection]):
         """
         job = JobSteps(Calls(*schedule(tick, min_interval)))
         ownership = Ownership(self._state, namespace, key, max_hold, job)
-        if finish(is_due(ownership, wait, on_overtaken)):
+        if run_blocking(is_due(ownership, wait, on_overtaken)):
             with Owner[Connection]._of(ownership) as owner:
                 yield owner
         else:
@@ -285,7 +285,7 @@ class Session(Generic[Connection]):
                 older than 0.3, or Citus distributes the database.
         """
         member = Member(self._state, namespace, shards, work, drain, warmup, Shard._of_held)
-        finish(start(member))
+        run_blocking(start(member))
         return Fleet(member)
 
     def locate(self, namespace: str, shards: int, key: Key) -> str | None:
@@ -300,4 +300,4 @@ class Session(Generic[Connection]):
         Raises:
             SetupError: if the fleet has another number of shards.
         """
-        return finish(locate(self._state, namespace, shards, key))
+        return run_blocking(locate(self._state, namespace, shards, key))

@@ -9,7 +9,7 @@ from entry import Entry, call
 # Users meet these in signatures, although the package does not export them.
 UNEXPORTED = ["_arguments.Duration", "_arguments.Key", "_arguments.Tick", "_session.OnOvertaken",
               "_join.Admission", "_async_session.Acquiring", "_join.Joining",
-              "_transaction.block.Using"]
+              "_hook.current_block.Using"]
 
 
 def sections(thing: Any, kind: str) -> list[Any]:

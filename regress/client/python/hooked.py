@@ -133,7 +133,7 @@ def django_with(dsn, driver="psycopg", aliases=("default",), require_owner=False
             patches.setitem(sys.modules, "psycopg", None)
         assert fresh[aliases[0]].Database.__name__ == driver
     with patch.dict(vars(django.db.connections), vars(fresh)), patch.dict(
-            fencedb._transaction.hook_django.aliases):
+            fencedb._hook.adapter_django.aliases):
         fencedb.follow_owner(django.db.connection, require_owner=require_owner)
         try:
             yield django.db

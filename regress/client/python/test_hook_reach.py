@@ -22,7 +22,7 @@ def imported_again():
     copy = sys.modules["vendored"] = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(copy)
     yield copy
-    del sys._fencedb_copies[copy._transaction.copies.THIS_COPY]
+    del sys._fencedb_copies[copy._hook.copies.THIS_COPY]
     for name in [one for one in sys.modules if one.startswith("vendored")]:
         del sys.modules[name]
 

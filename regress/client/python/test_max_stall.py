@@ -83,7 +83,7 @@ async def test_max_hold_ends_each_term_of_a_healthy_leader(place, awaits):
 
     losses = []
     lead, call = ((fencedb.lead_async, work) if awaits else
-                  (fencedb.lead, lambda owner: fencedb._runtime.finish(work(owner))))
+                  (fencedb.lead, lambda owner: fencedb._runtime.run_blocking(work(owner))))
     assert await do(lead(lambda: connector(place, awaits)(place[1]), "bank", 7, call, lease=2,
                          max_hold=0.1, max_stall=NEVER)) == 2
     assert losses == ["the key was held for longer than max_hold", "None"]

@@ -143,9 +143,9 @@ fencedb.Session(connect, label="waiter").acquire("bank", 7)""")
 def test_a_sleep_ends_even_if_its_time_is_up_before_it_blocks(start):
     """On a loaded machine that happens to the pauses of campaigns and renewals."""
     program = start(sys.executable, "-c", """
-from fencedb._runtime import Threads, finish
+from fencedb._runtime import Threads, run_blocking
 for nanoseconds in range(1, 5000):
-    finish(Threads.sleep(nanoseconds / 1e9, [], bool))""", environment=PACKAGE)
+    run_blocking(Threads.sleep(nanoseconds / 1e9, [], bool))""", environment=PACKAGE)
     assert program.process.wait(LONGEST) == 0
 
 

@@ -11,7 +11,7 @@ from .._clock import now
 from .._current import unfenced
 from .._runtime import GiveUp, Runtime, Threads, wake
 from .._timing import hanging_connect_pause
-from .connection import GUARD, Connection, is_a
+from .connection import HOOKED, Connection, is_a
 from .hosts import Hosts, Options
 from .postgresql import discard
 
@@ -58,8 +58,8 @@ class ConnectCalls:
             raise TypeError("use AsyncSession, AsyncOwner or lead_async if connect returns an"
                             " awaitable, and Session, Owner or lead otherwise")
         db = await self.runtime.result(db)
-        if guard := getattr(db, GUARD, None):
-            guard.remove()
+        if hooked := getattr(db, HOOKED, None):
+            hooked.remove()
         if db is not None and any(db is one.db for one in self.first_two):
             raise TypeError("connect must return a new connection each time it is called")
         if is_a(db, "psycopg", "AsyncConnection" if awaits else "Connection") or (

@@ -10,7 +10,7 @@ from .statements import Sql
 
 ENDED = ("the transaction has already ended; do not commit it, roll it back or ignore its errors;"
          " the writes before a COMMIT of your own are stored")
-GUARD = "_fence_guard"  # the attribute of a connection that a hooked or wrapped pool has lent
+HOOKED = "_fence_guard"  # A connection has this attribute while a hooked or wrapped pool lends it.
 
 
 def is_a(db: object, module: str, *names: str) -> bool:

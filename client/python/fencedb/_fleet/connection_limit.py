@@ -10,7 +10,7 @@ from .._connection.pool import Pool
 from .._lease.states import Lease
 from .._logger import LONG_WAIT, describe, warn
 from .._runtime import wake
-from .._transaction.owner_calls import Ownership
+from .._transaction.ownership import Ownership
 
 last_turn: ContextVar[object] = ContextVar("fencedb_turn", default=object())
 

@@ -8,7 +8,7 @@ from .._clock import now
 from .._errors import Refused
 from .._logger import warn
 from .._runtime import never
-from .._transaction.owner_calls import Ownership
+from .._transaction.ownership import Ownership
 from .member import Member, MemberState
 from .shard import HeldShard
 

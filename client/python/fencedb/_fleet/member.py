@@ -20,7 +20,7 @@ from .._lease.states import Lease
 from .._logger import escape, logger, summary
 from .._runtime import wake
 from .._timing import fleet_interval
-from .._transaction.owner_calls import Ownership
+from .._transaction.ownership import Ownership
 from .connection_limit import ConnectionLimit
 from .roster import Roster, read
 from .shard import HeldShard

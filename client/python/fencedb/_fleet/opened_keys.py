@@ -10,7 +10,7 @@ from .._connection.transient_errors import is_contention
 from .._errors import Contended
 from .._runtime import never
 from .._transaction.of_owner import run_alone
-from .._transaction.owner_calls import Ownership
+from .._transaction.ownership import Ownership
 from .hash import shard_of
 from .shard import HeldShard
 

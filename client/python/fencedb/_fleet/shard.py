@@ -10,7 +10,7 @@ from .._clock import now
 from .._errors import Refused
 from .._lease.states import State
 from .._runtime import wake
-from .._transaction.owner_calls import Ownership
+from .._transaction.ownership import Ownership
 from .connection_limit import ConnectionLimit
 
 

@@ -7,9 +7,9 @@ from .._clock import now
 from .._connection.transient_errors import has_transient_cause
 from .._current import only_within
 from .._errors import UnknownOutcome
+from .._hook.current_block import Block
 from .._lease.work_pause import NO_PAUSE, doubled_pause, has_full_disk, kept_pause
 from .._logger import summary
-from .._transaction.block import Block
 from .member import WRONG_WORK, Member
 from .shard import HeldShard
 

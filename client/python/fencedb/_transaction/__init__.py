@@ -1,1 +1,1 @@
-"""An owner's calls and transactions, the application's own, wrapped pools and a job's steps."""
+"""Calls as a key's owner, its transactions, the application's own, and whether a job is done."""

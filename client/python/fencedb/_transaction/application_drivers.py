@@ -20,7 +20,7 @@ OUTSIDE = "the connection has no open transaction; begin one, and assert the key
 
 
 class Joined:
-    xid = 0  # on PostgreSQL
+    xid = 0  # Only PostgreSQL has an ID for the transaction.
 
     def __init__(self, db: Any, alive: Callable[[], object] = lambda: True) -> None:
         self.db, self.alive = db, alive
@@ -29,7 +29,7 @@ class Joined:
 
     def may_be_open(self) -> bool:
         """Asks only the driver, so the open transaction may be a later one."""
-        with suppress(Exception):  # it was closed, or returned to its pool
+        with suppress(Exception):  # It may have been closed, or returned to its pool.
             if self.sqlite:
                 return bool(self.thread == threading.get_ident() and self.alive()
                             and self.db.in_transaction)
@@ -54,7 +54,7 @@ class Joined:
                 # It puts the values into the text, and an error quotes the line that is at fault.
                 cursor.execute(text.replace("%s", "\n%s\n"), values)
                 return first(cursor.fetchall()) if cursor.description else None
-        import psycopg  # plain cursors, whatever factories the connection has
+        import psycopg  # The cursors are plain ones, whatever factories the connection has.
         rows_as, selects = psycopg.rows.tuple_row, text.startswith(("SELECT", "WITH"))
         if isinstance(db, psycopg.AsyncConnection):
             waiting = psycopg.AsyncCursor(db, row_factory=rows_as)
@@ -79,7 +79,7 @@ class JoinedThroughAdapter(Joined):
                                values)
                 return first(cursor.fetchall())
         row = await self.connection.run_sync(execute)
-        if not self.may_be_open():  # with AUTOCOMMIT, it sends none
+        if not self.may_be_open():  # With AUTOCOMMIT, the adapter sends no BEGIN.
             raise FenceError(OUTSIDE)
         return row
 
@@ -93,7 +93,7 @@ async def unwrap(given: Any, awaits: bool) -> Joined:
         if given.get_autocommit():
             raise FenceError(OUTSIDE)
         return Joined(given.connection)
-    if "sqlalchemy" in homes and hasattr(given, "add_all"):  # a session
+    if "sqlalchemy" in homes and hasattr(given, "add_all"):  # Only a session has that method.
         given = given.connection()
         given = await given if inspect.iscoroutine(given) else given
     connection = getattr(given, "sync_connection", given)

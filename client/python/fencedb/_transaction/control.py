@@ -7,30 +7,30 @@ from typing import Any, NamedTuple
 
 
 class Kind(Enum):
-    STATEMENT = auto()  # anything else, which may write
-    BEGIN = auto()  # or SET TRANSACTION, which must precede the snapshot that an assertion takes
-    SETTING = auto()  # takes no snapshot, so SET TRANSACTION or LOCK may still follow
-    LOCK = auto()  # must precede the snapshot too
-    ROLE = auto()  # the new role may lack the privilege to assert
+    STATEMENT = auto()  # It is anything else, and may write.
+    BEGIN = auto()  # It includes SET TRANSACTION, which must precede an assertion's snapshot.
+    SETTING = auto()  # It takes no snapshot, so SET TRANSACTION or LOCK may still follow.
+    LOCK = auto()  # It must precede the snapshot too.
+    ROLE = auto()  # The new role may lack the privilege to assert.
     SAVEPOINT = auto()
     RELEASE = auto()
     ROLLBACK_TO = auto()
     COMMIT = auto()
     ROLLBACK = auto()
-    PIPELINE = auto()  # of psycopg, whose statements follow
+    PIPELINE = auto()  # psycopg begins a pipeline, whose statements follow.
 
 
 class Control(NamedTuple):
-    kind: Kind  # of a mixed text, that of its first statement
+    kind: Kind  # A mixed text has the kind of its first statement.
     savepoint: object = None
-    is_mixed: bool = False  # several statements, of which one controls the transaction
+    is_mixed: bool = False  # It has several statements, of which one controls the transaction.
 
 
 STATEMENT, COMMIT, ROLLBACK = Control(Kind.STATEMENT), Control(Kind.COMMIT), Control(Kind.ROLLBACK)
 NAME = r'\s*(?P<name>"(?:[^"]|"")*"|[\w$]+)'
 PATTERNS = [(kind, re.compile(pattern, re.I)) for kind, pattern in (
-    (Kind.STATEMENT, r"SET\s+CONSTRAINTS\b"),  # it runs triggers
-    (Kind.LOCK, r"(LOCK|(COMMIT|ROLLBACK)\s+PREPARED)\b"),  # the latter run in no transaction
+    (Kind.STATEMENT, r"SET\s+CONSTRAINTS\b"),  # It runs triggers.
+    (Kind.LOCK, r"(LOCK|(COMMIT|ROLLBACK)\s+PREPARED)\b"),  # The latter need no BEGIN.
     (Kind.BEGIN, r"(BEGIN|START|SET\s+TRANSACTION)\b"),
     (Kind.ROLE, r"SET\s+((LOCAL|SESSION)\s+)?(ROLE|SESSION\s+AUTHORIZATION)\b"),
     (Kind.SETTING, r"(SET|RESET|SHOW)\b"),
@@ -49,7 +49,7 @@ FUNCTION_BODY = re.compile(r"CREATE\b.*\bBEGIN\s+ATOMIC\b(?!\s+END\b)", re.I | r
 
 
 def text_of(query: Any, db: Any) -> str:
-    """A query in any form of psycopg 2 or 3. A template's values are left out."""
+    """Takes a query in any form of psycopg 2 or 3. A template's values are left out."""
     if isinstance(query, bytes):
         return str(query, "latin1")
     if hasattr(query, "interpolations"):
@@ -58,13 +58,13 @@ def text_of(query: Any, db: Any) -> str:
 
 
 def statements_in(text: str) -> list[str]:
-    """Without their comments and literals."""
+    """Returns the statements without their comments and literals."""
     statements: list[list[str]] = [[]]
     at = 0
     while token := TOKEN.search(text, at):
         statements[-1].append(text[at:token.start()])
         at, depth = token.end(), int(token[0] == "/*")
-        while depth and (mark := COMMENT_MARK.search(text, at)):  # comments nest
+        while depth and (mark := COMMENT_MARK.search(text, at)):  # Comments nest.
             at, depth = mark.end(), depth + (1 if mark[0] == "/*" else -1)
         if token[0] == ";":
             statements.append([])
@@ -83,7 +83,9 @@ def control_of(statement: str) -> Control:
 
 
 def controls_in(query: Any, db: Any) -> list[Control]:
-    """One for each statement of the query."""
+    """Returns one for each statement of the query."""
+    if isinstance(query, Control):
+        return [query]
     if ";" not in (text := text_of(query, db)) and ORDINARY.match(text):
         return [STATEMENT]
     controls, in_body = [], False
@@ -97,8 +99,6 @@ def controls_in(query: Any, db: Any) -> list[Control]:
 
 
 def classify(query: Any, db: Any) -> Control:
-    if isinstance(query, Control):
-        return query
     if len(controls := controls_in(query, db)) == 1:
         return controls[0]
     kinds = {one.kind for one in controls}

@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from enum import Enum, auto
 from typing import Any, Sequence
 
 from .._connection import statements as sql
@@ -14,8 +15,8 @@ from .._errors import ConnectionLost, FenceError, Refused, UnknownOutcome
 from .._lease.release_queue import Message
 from .._lease.states import Lease, State
 from .._timing import commit_deadline
-from .early_end import CommitWatch, final_after_commit, was_closed
-from .owner_calls import Ownership, require_transaction
+from .ended_early import CommitWatch, final_after_commit, was_closed
+from .ownership import Ownership, require_transaction
 
 IGNORED = "the transaction was rolled back after an ignored error"
 
@@ -27,26 +28,36 @@ def doubted(refusal: Exception) -> Refused:
 
 
 def in_doubt(lease: Lease, error: BaseException, appended: bool) -> BaseException:
-    """What to raise if a commit got no reply, and `error` followed."""
+    """Returns what to raise if a commit got no reply, and `error` followed."""
     if isinstance(error, Refused):
         return doubted(lease.lose(error))
     unknown = UnknownOutcome("the commit was not confirmed, so it may or may not have happened")
-    if appended:  # the log's end is unknown, and the next append could pass for a repeat
+    if appended:  # The log's end is unknown, so the next append could pass for a repeat.
         lease.lose(unknown)
     return unknown if isinstance(error, Exception) else error
 
 
-class Transaction:
+class Outcome(Enum):
+    """How an owner's transaction has failed, and so what it has stored."""
+
+    ROLLED_BACK = auto()  # Nothing is stored.
+    DISCONNECTED = auto()  # The connection broke before the COMMIT, so nothing is stored.
+    INTERRUPTED = auto()  # A signal or a cancellation came before the COMMIT, so nothing is stored.
+    ENDED_EARLY = auto()  # The application has ended the transaction, and may have committed.
+    IN_DOUBT = auto()  # The COMMIT was sent, and not answered.
+
+
+class OwnTransaction:
     connection: Connection
 
     def __init__(self, ownership: Ownership, opening: sql.Sql | None = None) -> None:
         self.ownership, self.lease, self.pool = ownership, ownership.lease, ownership.session.pool
         self.opening, self.last_at_begin = opening, ownership.last
-        # How the commit tells that the application has ended this transaction and begun another.
+        # With these, the commit notices if the application has begun another transaction.
         self.checked = not opening
         self.txid: int | None = None
         self.watch: CommitWatch | None = None
-        self.has_savepoint = False  # on SQLite, where it ends with the transaction
+        self.has_savepoint = False  # On SQLite, a savepoint takes the place of the ID.
 
     async def begin(self) -> Connection:
         ownership = self.ownership
@@ -145,14 +156,14 @@ class Transaction:
         await self.give_back()
 
     async def may_have_committed(self, error: BaseException) -> bool:
-        """Whether the application has. On SQLite only a lock tells, because after other errors
-        SQLite itself may have rolled back."""
+        """Whether the application has committed. On SQLite only a lock tells, because after other
+        errors SQLite itself may have rolled back."""
         if self.has_savepoint and is_locked(driver_error(error)):
             try:
                 await self.release_savepoint()
             except Exception as missing:
                 return str(missing) == ENDED
-        return bool(self.watch and self.watch.seen)
+        return bool(self.watch and self.watch.may_have_committed)
 
     async def release_savepoint(self) -> None:
         self.has_savepoint = False
@@ -163,46 +174,60 @@ class Transaction:
                 raise FenceError(ENDED) from None
             raise
 
-    async def abort(self, error: BaseException, committing: bool = False) -> BaseException:
-        """Rolls the transaction back, and returns what to raise for the error that ended it."""
-        ownership, connection = self.ownership, self.connection
-        if self.lease.state is State.INHERITED:
-            return error
-        appended = ownership.last != self.last_at_begin
-        ownership.connection, ownership.last = None, self.last_at_begin
+    async def diagnose(self, error: BaseException,
+                       commit_sent: bool) -> tuple[Outcome, BaseException]:
+        """Also returns the error, or one that invites no retry if writes may be stored."""
+        connection = self.connection
         if closed := was_closed(connection):
             await connection.close()
-        broke = connection.is_broken() and is_disconnect(error)
-        if broke and (closed or self.watch and self.watch.seen):
-            # Its writes may be stored, so this error must not invite a retry.
-            error, broke, committing = FenceError(ENDED), False, False
-        read_only = sqlstate(error) == "25006"
-        if isinstance(error, Exception) and not committing and await self.may_have_committed(error):
+        if not isinstance(error, Exception):
+            return Outcome.IN_DOUBT if commit_sent else Outcome.INTERRUPTED, error
+        if connection.is_broken() and is_disconnect(error):
+            if closed or self.watch and self.watch.may_have_committed:
+                return Outcome.ENDED_EARLY, FenceError(ENDED)
+            return Outcome.IN_DOUBT if commit_sent else Outcome.DISCONNECTED, error
+        if not commit_sent and await self.may_have_committed(error):
             error = final_after_commit(error)
-        if ended := isinstance(error, FenceError) and str(error).startswith(ENDED):
-            ownership.attempt()  # its step may be stored, although later writes are not
-        if ownership.cancel and not committing and not isinstance(error, Exception):
-            # After SIGTERM or a cancellation, its statement would run on with its locks.
+        has_ended = isinstance(error, FenceError) and str(error).startswith(ENDED)
+        return Outcome.ENDED_EARLY if has_ended else Outcome.ROLLED_BACK, error
+
+    async def abort(self, cause: BaseException, commit_sent: bool = False) -> BaseException:
+        """Rolls the transaction back, and returns what to raise for the error that ended it."""
+        ownership = self.ownership
+        if self.lease.state is State.INHERITED:
+            return cause
+        appended = ownership.last != self.last_at_begin
+        ownership.connection, ownership.last = None, self.last_at_begin
+        outcome, error = await self.diagnose(cause, commit_sent)
+        if outcome is Outcome.ENDED_EARLY:
+            ownership.attempt()  # Its step may be stored, although its later writes are not.
+        elif outcome is Outcome.INTERRUPTED and ownership.cancel:
+            # Its statement would run on with its locks.
             ownership.session.releases.queue(ownership.cancel)
+        await self.roll_back(cause)
+        if outcome is Outcome.ENDED_EARLY and appended:
+            await self.find_end_of_log()
+        if isinstance(error, Exception):
+            if self.lease.error and is_interrupted(error):
+                return self.lease.error
+            if outcome in (Outcome.DISCONNECTED, Outcome.IN_DOUBT) and not isinstance(error,
+                                                                                      FenceError):
+                error = ConnectionLost(f"no connection to the database: {error}")
+            error = await ownership.explain(error)
+        return in_doubt(self.lease, error, appended) if outcome is Outcome.IN_DOUBT else error
+
+    async def roll_back(self, cause: BaseException) -> None:
+        connection = self.connection
         try:
-            # After a refused COMMIT there is none, and the server would log a warning.
-            if (isinstance(error, Exception) and not connection.is_broken()
+            # After a refused COMMIT no transaction is open, and the server would log a warning.
+            if (isinstance(cause, Exception) and not connection.is_broken()
                     and connection.in_transaction()):
                 with suppress(Exception):
                     await connection.run(sql.ROLLBACK, (), self.pool.deadline, self.lease.loss)
         finally:
+            is_read_only = sqlstate(cause) == "25006"  # The server may be a former primary.
             await self.give_back(close=connection.is_broken() or connection.in_transaction()
-                                 or read_only)
-        if not isinstance(error, Exception):
-            return in_doubt(self.lease, error, appended) if committing else error
-        if ended and appended:
-            await self.find_end_of_log()
-        if self.lease.error and is_interrupted(error):
-            return self.lease.error
-        if broke and not isinstance(error, FenceError):
-            error = ConnectionLost(f"no connection to the database: {error}")
-        error = await ownership.explain(error)
-        return in_doubt(self.lease, error, appended) if committing and broke else error
+                                 or is_read_only)
 
     async def find_end_of_log(self) -> None:
         """The application may have committed appends, and the next could pass for a repeat."""
@@ -215,8 +240,8 @@ class Transaction:
 
 async def run_alone(ownership: Ownership, query: sql.Sql, values: Sequence[object],
                     answers: list[Any]) -> None:
-    """One statement in an asserted transaction. Its answer is added even if the commit fails."""
-    transaction = Transaction(ownership, sql.BEGIN_READ_COMMITTED)
+    """Runs one statement in an asserted transaction. It adds the answer even if COMMIT fails."""
+    transaction = OwnTransaction(ownership, sql.BEGIN_READ_COMMITTED)
     connection = await transaction.begin()
     try:
         (answer,), = await connection.run(query, values, transaction.pool.deadline,

@@ -14,11 +14,11 @@ from typing import Any, ContextManager
 from .._current import only_within, scopes
 from .._errors import SetupError
 from .._runtime import running_loop
-from .block import Block, current_blocks
 from .copies import IMPORTED_TWICE, THIS_COPY, is_in_foreign_block
+from .current_block import Block, current_blocks
 
-HOOK = f"_fence_hook_{THIS_COPY}"  # the attribute of a hooked dialect
-# For each Session, the state of each changed object, and the blocks in which it was changed.
+HOOK = f"_fence_hook_{THIS_COPY}"  # A hooked dialect has this attribute.
+# Each Session maps the state of a changed object to the blocks in which it was changed.
 changes: weakref.WeakKeyDictionary[Any, weakref.WeakKeyDictionary[Any, set[Block]]] = (
     weakref.WeakKeyDictionary())
 
@@ -35,7 +35,7 @@ def note_change(state: Any, session: Any = None) -> None:
     if is_foreign and hooked_dialect(session, state):
         raise SetupError(IMPORTED_TWICE)
     if state in changes.get(session, ()) and not is_pending(state, session, None):
-        del changes[session][state]  # it was refreshed or expunged since
+        del changes[session][state]  # The object was refreshed or expunged since.
     if blocks:
         if session not in changes:
             changes[session] = weakref.WeakKeyDictionary()
@@ -65,7 +65,7 @@ def pending(session: Any) -> dict[Any, set[Block]]:
 
 
 def hooked_dialect(session: Any, state: Any) -> Any:
-    """That of the engine which would store the object, or None."""
+    """Returns the dialect of the engine that would store the object, if that is hooked."""
     try:
         # A ShardedSession chooses by the object.
         options = {"instance": state.object} if hasattr(session, "shard_chooser") else {}
@@ -84,7 +84,7 @@ async def flush(block: Block, reference: weakref.ref[Any], user: object, awaits:
         return
     is_free = user is worker() or isinstance(user, asyncio.Task) and user.done()
     if not is_free or dialect.is_async and not awaits:
-        block.ownership.attempt()  # `refuse_late` follows, so a job is not done
+        block.ownership.attempt()  # `refuse_late` will refuse the changes, so a job is not done.
     elif dialect.is_async:
         await import_module("sqlalchemy.util").greenlet_spawn(session.flush)
     else:
@@ -92,7 +92,7 @@ async def flush(block: Block, reference: weakref.ref[Any], user: object, awaits:
 
 
 def with_their_owners(session: Any) -> ContextManager[None]:
-    """For a flush in `unfenced` or in another thread, while the blocks of its changes go on."""
+    """Makes the owners of the changes current for a flush in `unfenced` or in another thread."""
     current = current_blocks()
     absent = {block for state, blocks in pending(session).items() for block in blocks
               if block not in current and not block.ended and hooked_dialect(session, state)}

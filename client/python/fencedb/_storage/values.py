@@ -6,8 +6,8 @@ from typing import Any
 from .._arguments import short_text
 from .._connection import statements as sql
 from .._errors import ConnectionLost, UnknownOutcome
-from .of_owner import in_doubt, run_alone
-from .owner_calls import Ownership
+from .._transaction.of_owner import in_doubt, run_alone
+from .._transaction.ownership import Ownership
 
 PUT = sql.Sql("SELECT fenced_put(?, ?, ?, ?, ?, ?)")
 # A standby raises 25006 for the second column. The check that follows cannot do that for it,
@@ -19,7 +19,7 @@ GET = sql.Read(f"SELECT ({sql.VALUE.sqlite})",
 
 async def get(ownership: Ownership, name: str) -> bytes | None:
     value = (await ownership.ask(GET, *ownership.lease.name, short_text("name", name)))[0]
-    await ownership.check()  # afterwards, so the value is not a successor's
+    await ownership.check()  # The check comes last, so that the value is not a successor's.
     return None if value is None else bytes(value)
 
 
@@ -28,18 +28,18 @@ async def put(ownership: Ownership, name: str, value: bytes) -> None:
 
 
 async def change(ownership: Ownership, query: sql.Sql, *more: object) -> int:
-    """Not in autocommit, where a call that is stuck in the network could undo a later one. A stuck
-    COMMIT cannot, because the later change waits for its transaction."""
+    """It avoids autocommit, where a call that is stuck in the network could undo a later one. A
+    stuck COMMIT cannot, because the later change waits for its transaction."""
     lease, values = ownership.lease, (*ownership.lease.me, *more)
     if ownership.connection:
         return int((await ownership.ask(query, *values))[0])
-    plain = Ownership(ownership.session, *lease.name)  # like an append, this is no step of a job
+    plain = Ownership(ownership.session, *lease.name)  # Like an append, this is no step of a job.
     plain.lease, plain.turns = lease, ownership.turns
     answers: list[Any] = []
     try:
         await run_alone(plain, query, values, answers)
     except (ConnectionLost, UnknownOutcome) as first:
-        if first is lease.error:  # an append's doubt has ended the ownership
+        if first is lease.error:  # An append's doubt has ended the ownership.
             raise
         try:
             await run_alone(plain, query, values, answers)
@@ -47,4 +47,4 @@ async def change(ownership: Ownership, query: sql.Sql, *more: object) -> int:
             if isinstance(first, ConnectionLost):
                 raise
             raise in_doubt(lease, error, appended=False) from None
-    return int(max(answers))  # a repeat finds nothing to do if the first attempt was stored
+    return int(max(answers))  # A repeat finds nothing to do if the first attempt was stored.

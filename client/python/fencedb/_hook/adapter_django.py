@@ -15,18 +15,18 @@ from .._connection import statements as sql
 from .._current import also_within, scopes, unfenced
 from .._errors import FenceError, SetupError
 from .._lease.session_state import all_sessions
-from .._runtime import finish
-from .block import Block
-from .control import COMMIT, ROLLBACK, STATEMENT
+from .._runtime import run_blocking
+from .._transaction.control import COMMIT, ROLLBACK, STATEMENT
+from .assert_statement import HookedCall, through_hook
+from .connection_state import HookedConnection, require_names
 from .copies import reserve
-from .guard import Guard, require_names
-from .guarded_call import GuardedCall, guarded
+from .current_block import Block
 
-aliases: dict[str, bool] = {}  # those that are hooked, each with its require_owner
-Own = Callable[..., Any]  # Django's method, bound to its object
+aliases: dict[str, bool] = {}  # Each hooked alias has its require_owner here.
+Own = Callable[..., Any]  # This is Django's method, bound to its object.
 
 
-class DjangoGuard(Guard):
+class DjangoConnection(HookedConnection):
     def __init__(self, wrapper: Any) -> None:
         super().__init__(wrapper.connection, False)
         self.wrapper = wrapper
@@ -47,37 +47,37 @@ def is_in_test_case(wrapper: Any) -> bool:
     return any(block._from_testcase for block in wrapper.atomic_blocks)
 
 
-def guard_of(wrapper: Any) -> Guard:
-    """Between connections it is the last one's, which old cursors still refer to."""
-    guard: Guard | None = vars(wrapper).get("_fence_guard")
-    if not guard or wrapper.connection is not None and guard.db is not wrapper.connection:
-        guard = wrapper._fence_guard = DjangoGuard(wrapper)
-    guard.require_owner = aliases[wrapper.alias]
-    return guard
+def state_of(wrapper: Any) -> HookedConnection:
+    """Between connections it returns the last one's, because old cursors still refer to that."""
+    hooked: HookedConnection | None = vars(wrapper).get("_fence_hooked")
+    if not hooked or wrapper.connection is not None and hooked.db is not wrapper.connection:
+        hooked = wrapper._fence_hooked = DjangoConnection(wrapper)
+    hooked.require_owner = aliases[wrapper.alias]
+    return hooked
 
 
 def execute(cursor: Any, own: Own, query: Any, *rest: Any) -> Any:
-    cursor.db.validate_no_broken_transaction()  # its error is clearer than the assertion's
-    return guarded(guard_of(cursor.db), query, partial(own, query, *rest))
+    cursor.db.validate_no_broken_transaction()  # Its error is clearer than the assertion's.
+    return through_hook(state_of(cursor.db), query, partial(own, query, *rest))
 
 
 def call(cursor: Any, own: Own, *arguments: Any, **options: Any) -> Any:
-    return guarded(guard_of(cursor.db), STATEMENT, partial(own, *arguments, **options))
+    return through_hook(state_of(cursor.db), STATEMENT, partial(own, *arguments, **options))
 
 
 @contextmanager
 def copy(cursor: Any, own: Own, *arguments: Any, **options: Any) -> Iterator[Any]:
-    with GuardedCall(guard_of(cursor.db), STATEMENT), own(*arguments, **options) as value:
+    with HookedCall(state_of(cursor.db), STATEMENT), own(*arguments, **options) as value:
         yield value
 
 
 def stream(cursor: Any, own: Own, *arguments: Any, **options: Any) -> Iterator[Any]:
-    with GuardedCall(guard_of(cursor.db), STATEMENT):
+    with HookedCall(state_of(cursor.db), STATEMENT):
         yield from own(*arguments, **options)
 
 
 @lru_cache(maxsize=None)
-def guarded_cursor(base: Any, driver_class: Any) -> type:
+def hooked_cursor(base: Any, driver_class: Any) -> type:
     def through(way: Own, name: str) -> Own:
         def method(cursor: Any, *arguments: Any, **options: Any) -> Any:
             own = (partial(getattr(base, name), cursor) if hasattr(base, name)
@@ -93,9 +93,9 @@ def guarded_cursor(base: Any, driver_class: Any) -> type:
 
 
 def prepare_cursor(wrapper: Any, own: Own, driver_cursor: Any) -> Any:
-    guard_of(wrapper)
+    state_of(wrapper)
     cursor = own(driver_cursor)
-    cursor.__class__ = guarded_cursor(cursor.__class__, driver_cursor.__class__)
+    cursor.__class__ = hooked_cursor(cursor.__class__, driver_cursor.__class__)
     return cursor
 
 
@@ -111,7 +111,7 @@ def connect(wrapper: Any, own: Own) -> None:
 
 def commit(wrapper: Any, own: Own) -> Any:
     try:
-        return own() if wrapper.connection is None else guarded(guard_of(wrapper), COMMIT, own)
+        return own() if wrapper.connection is None else through_hook(state_of(wrapper), COMMIT, own)
     except FenceError:
         # atomic does this only after Django's errors. It drops the callbacks of on_commit.
         try:
@@ -122,12 +122,12 @@ def commit(wrapper: Any, own: Own) -> Any:
 
 
 def roll_back(wrapper: Any, own: Own) -> None:
-    if wrapper.connection is None or not (guard := guard_of(wrapper)).has_owned_transaction():
+    if wrapper.connection is None or not (hooked := state_of(wrapper)).has_owned_transaction():
         own()
         return
     try:
-        guarded(guard, ROLLBACK, own)
-    except FenceError as loss:  # after this error, atomic closes the connection
+        through_hook(hooked, ROLLBACK, own)
+    except FenceError as loss:  # After the error below, atomic closes the connection.
         raise import_module("django.db").OperationalError(str(loss)) from loss
 
 
@@ -167,7 +167,7 @@ def destroy_test_db(creation: Any, own: Own, *arguments: Any, **options: Any) ->
     ending = f"/{creation.connection.settings_dict['NAME']}"
     for session in all_sessions():
         if session.pool.place.endswith(ending) and not session.runtime.awaits:
-            finish(session.close())
+            run_blocking(session.close())
     return own(*arguments, **options)
 
 
@@ -194,7 +194,8 @@ def replace(kind: Any, name: str, way: Own, alias_of: Callable[[Any], str]) -> N
 
 def hook(connection: Any, require_owner: bool) -> None:
     django, db = import_module("django"), import_module("django.db")
-    version, wrapper = f"Django {django.__version__}", connection.ops.connection  # past the proxy
+    version = f"Django {django.__version__}"
+    wrapper = connection.ops.connection  # django.db.connection is only a proxy for it.
     if django.VERSION < (4, 2):
         raise SetupError(f"follow_owner needs Django 4.2 or later, not {django.__version__}")
     if (driver := getattr(getattr(wrapper, "Database", None), "__name__", wrapper.vendor)) not in (
@@ -218,7 +219,7 @@ async def close_old_connections(awaits: bool) -> None:
     """Django does this around each request, and nothing would do it for a handle's work."""
     def close() -> None:
         for wrapper in sys.modules["django.db"].connections.all():
-            if not wrapper.in_atomic_block:  # under asyncio, others share the thread
+            if not wrapper.in_atomic_block:  # Under asyncio, other tasks share the thread.
                 wrapper.close_if_unusable_or_obsolete()
 
     if "django.db" in sys.modules and sys.modules["django.conf"].settings.configured:

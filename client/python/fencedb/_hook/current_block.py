@@ -9,28 +9,32 @@ from .._connection.transient_errors import ignoring_database_errors
 from .._current import Scope, scopes
 from .._errors import FenceError, Refused
 from .._logger import describe, escape, warn_once
-from .._runtime import Tasks, finish
+from .._runtime import Tasks, run_blocking
 from .._timing import RELEASE_DEADLINE
-from .owner_calls import Ownership
+from .._transaction.ownership import Ownership
 
 Kind = TypeVar("Kind")
-MOST_FLUSHES = 100  # for each Session, as in SQLAlchemy's commit
+MOST_FLUSHES = 100  # SQLAlchemy's commit has the same limit for each Session.
 
 
 class Block(Scope):
-    are_followed = False  # whether this process has called follow_owner
+    are_followed = False  # It becomes true when this process calls follow_owner.
 
     def __init__(self, ownership: Ownership, owner: Any = None) -> None:
         self.ownership, self.owner = ownership, owner
         self.ended = False
-        self.refusal: Refused | None = None  # the first that a hooked connection has raised in it
-        # What an ORM has not sent yet. Each function is told whether it may await.
+        self.refusal: Refused | None = None
+        # These functions send what an ORM has held back. Each is told whether it may await.
         self.flushes: dict[object, Callable[[bool], Awaitable[None]]] = {}
 
     def replaces(self, outer: Scope) -> bool:
         """An ended block goes on refusing its tasks, until they own its key anew."""
         return isinstance(outer, Block) and outer.ended and (
             not Block.are_followed or outer.ownership.lease.name == self.ownership.lease.name)
+
+    def note_refusal(self, refusal: Refused) -> None:
+        """The block raises its first refusal at its end, even if its code has swallowed that."""
+        self.refusal = self.refusal or refusal
 
     def require(self) -> None:
         lease = self.ownership.lease
@@ -64,7 +68,7 @@ class Block(Scope):
         try:
             await self.ownership.session.call_from_anywhere(self.name_successor,
                                                             Tasks.result if awaits else None)
-        except BaseException as interruption:  # the caller must still release the key
+        except BaseException as interruption:  # The caller must still release the key.
             return interruption
         return error
 
@@ -97,7 +101,7 @@ def raise_instead(final: BaseException | None, error: BaseException | None) -> N
 
 
 def current_blocks() -> list[Block]:
-    """The outermost comes first."""
+    """Returns the blocks inside the innermost `unfenced`. The outermost comes first."""
     blocks: list[Block] = []
     for scope in scopes.get():
         blocks = [*blocks, scope] if isinstance(scope, Block) else []
@@ -110,7 +114,7 @@ class Using(Generic[Kind]):
 
     def __init__(self, owner: Any) -> None:
         self._owner = owner
-        self._blocks: list[Block] = []  # of the with statements that are open, in any thread
+        self._blocks: list[Block] = []  # Each open with statement has one, in any thread.
 
     def __enter__(self) -> Kind:
         self._owner._lease.require()
@@ -120,7 +124,7 @@ class Using(Generic[Kind]):
         return owner
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        raise_instead(finish(end_innermost(self._blocks, error, awaits=False)), error)
+        raise_instead(run_blocking(end_innermost(self._blocks, error, awaits=False)), error)
 
     async def __aenter__(self) -> Kind:
         return self.__enter__()
@@ -131,7 +135,7 @@ class Using(Generic[Kind]):
 
 async def end_innermost(blocks: list[Block], error: BaseException | None,
                         awaits: bool) -> BaseException | None:
-    """For an object that is in several with statements, or in none as with ExitStack.push."""
+    """An object can be in several with statements, or in none, as after ExitStack.push."""
     for block in ([one for one in blocks if one in scopes.get()] or blocks)[-1:]:
         blocks.remove(block)
         return await block.end(error, awaits)

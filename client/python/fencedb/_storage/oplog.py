@@ -5,8 +5,8 @@ from .._arguments import integer
 from .._connection import statements as sql
 from .._errors import ConnectionLost, FenceError
 from .._logger import describe
-from .of_owner import in_doubt
-from .owner_calls import Ownership
+from .._transaction.of_owner import in_doubt
+from .._transaction.ownership import Ownership
 from .values import change
 
 TRIM = sql.Sql("SELECT fenced_drop_prefix(?, ?, ?, ?, ?)")
@@ -16,7 +16,7 @@ LAST_IDX = 2**63 - 1
 async def append(ownership: Ownership, payload: bytes) -> int:
     if ownership.connection or not ownership.turns:
         return await append_now(ownership, payload)
-    try:  # like a transaction, or busy writers would keep the fleet's own calls out
+    try:  # It takes a turn as a transaction does, or writers would keep the fleet's calls out.
         await ownership.turns.take(ownership)
         return await append_now(ownership, payload)
     finally:
@@ -33,7 +33,7 @@ async def append_now(ownership: Ownership, payload: bytes) -> int:
         return idx
     await ownership.session.renewal.make_way()
     ownership.require_key()
-    try:  # a failure to connect leaves no doubt about the entry
+    try:  # A failure to connect leaves no doubt about the entry.
         connection = await pool.take(0, lease.loss, spare=bool(ownership.turns))
     except ConnectionLost as error:
         raise lease.error or error
@@ -44,7 +44,7 @@ async def append_now(ownership: Ownership, payload: bytes) -> int:
             await pool.give(connection)
     except ConnectionLost:
         try:
-            ownership.require_key()  # the database stores a repeat only once
+            ownership.require_key()  # The database stores a repeat only once.
             await pool.call(sql.APPEND, values, lease.loss)
         except BaseException as error:
             raise in_doubt(lease, error, appended=True) from None
@@ -65,7 +65,7 @@ async def read_page(ownership: Ownership, from_idx: int) -> Any:
     stored, name = ownership.stored, ownership.lease.name
     if not (rows or max(from_idx, 1) > stored
             or await ownership.ask(sql.TRIMMED, *name, stored, stored)):
-        await ownership.check()  # the key may have been deleted
+        await ownership.check()  # The key may have been deleted.
         raise FenceError(f"the log of {describe(*name)} was not read up to idx {stored}, which"
                          " was stored; send reads to the primary, and run fence_doctor there")
     return rows

@@ -5,7 +5,7 @@ import sys
 from typing import Any, Callable
 
 from .._errors import SetupError
-from .block import current_blocks
+from .current_block import current_blocks
 
 IMPORTED_TWICE = ("fencedb was imported twice, and the hook of one copy cannot fence the owners of"
                   " the other; import it under one name, and do not remove it from sys.modules")

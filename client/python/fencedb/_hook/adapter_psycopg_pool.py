@@ -1,67 +1,67 @@
-"""Guards the connections that a pool of psycopg_pool lends, for `follow_owner` and `Owner.wrap`."""
+"""Hooks the connections that a pool of psycopg_pool lends, for `follow_owner` and `Owner.wrap`."""
 from __future__ import annotations
 
 from contextlib import asynccontextmanager, contextmanager
 from typing import Any, AsyncIterator, Callable, Iterator
 
-from .._connection.connection import GUARD, is_a
+from .._connection.connection import HOOKED, is_a
+from .._transaction.ownership import Ownership
+from .adapter_psycopg import AsyncConnection, PsycopgConnection, SyncConnection
 from .copies import reserve
-from .hook_psycopg import AsyncGuard, PsycopgGuard, SyncGuard
-from .owner_calls import Ownership
 
 METHODS = "getconn", "putconn", "connection"
 
 
 class Lender:
-    """Stands in for those methods of a pool. The pool's own checks and resets are not guarded."""
+    """Stands in for those methods of a pool. The pool's own checks and resets are not hooked."""
 
     def __init__(self, pool: Any, owner: Ownership | None) -> None:
         self.own = {name: getattr(pool, name) for name in METHODS}
         self.owner, self.require_owner = owner, False
 
-    def guard(self, kind: Callable[..., PsycopgGuard], db: Any) -> PsycopgGuard:
-        if earlier := vars(db).get(GUARD):  # of the hook, under `connection` or `wrap`
+    def hook(self, kind: Callable[..., PsycopgConnection], db: Any) -> PsycopgConnection:
+        if earlier := vars(db).get(HOOKED):  # `connection` and `wrap` call the hooked `getconn`.
             earlier.remove()
         return kind(db, self.require_owner, self.owner)
 
     def putconn(self, conn: Any) -> Any:
-        if guard := vars(conn).get(GUARD):
-            return guard.give_back(lambda: self.own["putconn"](conn))
+        if hooked := vars(conn).get(HOOKED):
+            return hooked.give_back(lambda: self.own["putconn"](conn))
         return self.own["putconn"](conn)
 
 
 class SyncLender(Lender):
     def getconn(self, timeout: float | None = None) -> Any:
-        return self.guard(SyncGuard, self.own["getconn"](timeout)).db
+        return self.hook(SyncConnection, self.own["getconn"](timeout)).db
 
     @contextmanager
     def connection(self, timeout: float | None = None) -> Iterator[Any]:
         with self.own["connection"](timeout) as db:
-            guard = self.guard(SyncGuard, db)
+            hooked = self.hook(SyncConnection, db)
             try:
                 yield db
-                if guard.assertions or not db.closed:
+                if hooked.transactions() or not db.closed:
                     db.commit()
             finally:
-                if self.owner:  # otherwise `putconn` follows
-                    guard.remove()
+                if self.owner:  # Under the hook, `putconn` follows and removes it.
+                    hooked.remove()
 
 
 class AsyncLender(Lender):
     async def getconn(self, timeout: float | None = None) -> Any:
-        return self.guard(AsyncGuard, await self.own["getconn"](timeout)).db
+        return self.hook(AsyncConnection, await self.own["getconn"](timeout)).db
 
     @asynccontextmanager
     async def connection(self, timeout: float | None = None) -> AsyncIterator[Any]:
         async with self.own["connection"](timeout) as db:
-            guard = self.guard(AsyncGuard, db)
+            hooked = self.hook(AsyncConnection, db)
             try:
                 yield db
-                if guard.assertions or not db.closed:
+                if hooked.transactions() or not db.closed:
                     await db.commit()
             finally:
-                if self.owner:  # otherwise `putconn` follows
-                    guard.remove()
+                if self.owner:  # Under the hook, `putconn` follows and removes it.
+                    hooked.remove()
 
 
 def lend_through(target: Any, pool: Any, owner: Ownership | None) -> None:

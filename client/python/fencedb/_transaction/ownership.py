@@ -2,7 +2,9 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any, Sequence
+import os
+from functools import partial
+from typing import Any, Sequence
 
 from .._arguments import Duration, timeout_seconds
 from .._connection import statements as sql
@@ -11,14 +13,13 @@ from .._connection.pool import twice
 from .._connection.transient_errors import is_disconnect, refusal_in
 from .._errors import Conflict, ConnectionLost, FenceError, Refused
 from .._lease.candidate import Candidate
+from .._lease.own_traces import outlasted
 from .._lease.release_queue import Message
 from .._lease.states import State
+from .._runtime import Wait
 from .application_drivers import Joined
-from .early_end import was_closed
+from .ended_early import was_closed
 from .job_steps import JobSteps
-
-if TYPE_CHECKING:
-    from .assertion import CurrentAssertion
 
 
 def require_transaction(connection: Connection) -> None:
@@ -32,16 +33,38 @@ def require_transaction(connection: Connection) -> None:
 
 class Ownership(Candidate):
     job: JobSteps | None
-    connection: Connection | None = None  # of its own open transaction
-    joined: Sequence[Joined] = ()  # the application's last transaction, and any still open
-    wrapped = False  # a wrapped pool or a hook has been used for it
+    connection: Connection | None = None  # It has the owner's own open transaction.
+    joined: Sequence[Joined] = ()  # These are the last from `assert_on`, and any still open.
     has_asked_for_successor = False
-    turns: Any = None  # in a fleet, its ConnectionLimit
-    cancel: Message | None = None  # for its last transaction, if that `may_cancel`
+    turns: Any = None  # In a fleet, this is its ConnectionLimit.
+    cancel: Message | None = None  # It cancels the owner's last transaction, if that `may_cancel`.
+    _was_hooked = False
 
     def __init__(self, *arguments: Any) -> None:
         super().__init__(*arguments)
-        self.assertions: set[CurrentAssertion] = set()  # in open transactions of hooked connections
+        self.hooked: set[Any] = set()  # Each HookedTransaction is here while it is open.
+
+    def note_hooked_use(self) -> None:
+        self._was_hooked = True
+
+    def has_asserted_for_application(self) -> bool:
+        """Whether an error of the application's own connections may be caused by a loss."""
+        return self._was_hooked or bool(self.joined)
+
+    async def leave_release_to_hook(self) -> None:
+        """Ends the renewals. The last hooked transaction to end then releases the key."""
+        self.outlasted_in = os.getpid()
+        self.session.renewal.drop(self.lease)
+        outlasted.set((*(one for one in outlasted.get() if one.outlasted_in), self))
+        if not self.hooked:  # Another thread has just ended the last one.
+            self.outlasted_in = None
+            await self.session.releases.release(self.lease, at_once=True)
+
+    async def release_if_outlasted(self, wait: Wait | None) -> None:
+        if not self.hooked and self.outlasted_in == os.getpid():
+            self.outlasted_in = None
+            await self.session.call_from_anywhere(
+                partial(self.session.releases.release, self.lease, at_once=True), wait)
 
     def may_cancel(self) -> bool:
         """Whether a cut also cancels the statement on PostgreSQL, which would not notice it."""
@@ -65,7 +88,7 @@ class Ownership(Candidate):
         """Gives the key up, and ends the call that another thread or task is in."""
         must_tell = self.session.renewal.drop(self.lease)
         self.cut()
-        if must_tell:  # on SQLite, that call may keep the write lock
+        if must_tell:  # On SQLite, that call may keep the write lock.
             await self.session.releases.release(self.lease, at_once=not self.session.pool.sqlite)
 
     def require_key(self) -> None:
@@ -83,7 +106,7 @@ class Ownership(Candidate):
         pool, lease = self.session.pool, self.lease
         try:
             if connection := self.connection:
-                require_transaction(connection)  # or the call would commit by itself
+                require_transaction(connection)  # Otherwise the call would commit by itself.
                 return await connection.run(query, values, pool.deadline)
             return await twice(lambda: pool.call(query, values, lease.loss))
         except FenceError as error:
@@ -104,7 +127,7 @@ class Ownership(Candidate):
         """For a job on PostgreSQL, it returns the transaction's ID."""
         txid = None
         if self.job:
-            txid = await self.job.step(run, self.lease.me)
+            txid = await self.job.take_step(run, self.lease.me)
         else:
             await run(sql.ASSERT, *self.lease.me)
         self.lease.progress.restart()
@@ -124,7 +147,7 @@ class Ownership(Candidate):
         query, values = ((sql.CHECK, lease.me) if pool.sqlite else
                          (sql.RENEW, (*lease.me, lease.shortest_ms())))
         try:
-            if self.outlasted_in:  # the lease counts as released, but not yet in the database
+            if self.outlasted_in:  # The lease counts as released, but not yet in the database.
                 await pool.ask(query, *values)
             else:
                 self.require_key()
@@ -134,15 +157,15 @@ class Ownership(Candidate):
         return None
 
     async def explain(self, error: Exception) -> Exception:
-        """The refusal behind an error of a transaction that asserted the key, or that error."""
+        """Returns the refusal behind an error of an asserted transaction, or that error."""
         if refusal := refusal_in(error):
-            refusal.__suppress_context__ = True  # the driver's error can quote a line of COPY
+            refusal.__suppress_context__ = True  # The driver's error can quote a line of COPY.
             error = refusal
         if isinstance(error, Refused) and self.lease.name == (error.detail.get("namespace"),
                                                               error.detail.get("key")):
             self.lease.lose(error)
         elif is_disconnect(error) or isinstance(error, ConnectionError):
-            answer = await self.probe()  # the usual cause is eviction
+            answer = await self.probe()  # The usual cause is an eviction.
             if isinstance(loss := answer if self.outlasted_in else self.lease.error, Refused):
                 return loss
         return error

@@ -14,12 +14,12 @@ from .._connection.postgresql import BROKEN, IDLE, INERROR, INTRANS
 from .._connection.transient_errors import driver_error
 from .._current import unfenced
 from .._errors import FenceError, SetupError
-from . import unflushed
-from .application_drivers import Joined
-from .control import COMMIT, ROLLBACK, Control, Kind
+from .._transaction.application_drivers import Joined
+from .._transaction.control import COMMIT, ROLLBACK, Control, Kind
+from . import adapter_sqlalchemy_orm as orm_changes
+from .assert_statement import through_hook
+from .connection_state import HookedConnection, require_names
 from .copies import reserve
-from .guard import Guard, require_names
-from .guarded_call import guarded
 
 EXECUTES = "do_execute", "do_executemany", "do_execute_no_params"
 ENDS = {"do_commit": COMMIT, "do_rollback": ROLLBACK, "do_close": ROLLBACK, "do_terminate": None}
@@ -30,7 +30,7 @@ async def wait_in_greenlet(awaitable: Awaitable[Any]) -> Any:
     return import_module("sqlalchemy.util").await_only(awaitable)
 
 
-class AsyncPsycopgGuard(Guard):
+class AsyncPsycopgConnection(HookedConnection):
     """Its `db` is SQLAlchemy's adapter."""
 
     wait = staticmethod(wait_in_greenlet)
@@ -39,7 +39,7 @@ class AsyncPsycopgGuard(Guard):
         return await wait_in_greenlet(Joined(self.db.driver_connection).run(query, *values))
 
 
-class AsyncpgGuard(Guard):
+class AsyncpgConnection(HookedConnection):
     """Its statements go through SQLAlchemy's adapter, which sends BEGIN only before one."""
 
     wait = staticmethod(wait_in_greenlet)
@@ -69,52 +69,53 @@ class AsyncpgGuard(Guard):
 
 
 class Hook:
-    """For one dialect, which belongs to an engine and to its copies with other options."""
+    """The hook of one dialect, which belongs to an engine and to its copies with other options."""
 
     def __init__(self, dialect: Any) -> None:
         self.require_owner = False
-        self.guard_class = (Guard if not dialect.is_async else
-                            AsyncpgGuard if dialect.driver == "asyncpg" else AsyncPsycopgGuard)
-        # By the id of a DBAPI connection, which takes no attribute, while it is in a transaction.
-        self.guards: dict[int, Guard] = {}
+        self.connection_class = (HookedConnection if not dialect.is_async else
+                                 AsyncpgConnection if dialect.driver == "asyncpg" else
+                                 AsyncPsycopgConnection)
+        # A DBAPI connection takes no attribute, so its id is the key while it is in a transaction.
+        self.states: dict[int, HookedConnection] = {}
 
-    def guard_of(self, connection: Any) -> Guard:
-        db = getattr(connection, "dbapi_connection", connection)  # past the pool's proxy
-        return self.guards.get(id(db)) or self.guard_class(db, self.require_owner)
+    def state_of(self, connection: Any) -> HookedConnection:
+        db = getattr(connection, "dbapi_connection", connection)  # The pool lends a proxy.
+        return self.states.get(id(db)) or self.connection_class(db, self.require_owner)
 
-    def call(self, guard: Guard, query: Any, own: Callable[[], object]) -> None:
-        self.guards[id(guard.db)] = guard
+    def call(self, hooked: HookedConnection, query: Any, own: Callable[[], object]) -> None:
+        self.states[id(hooked.db)] = hooked
         try:
-            guarded(guard, query, own)
+            through_hook(hooked, query, own)
         finally:
-            if not guard.has_owned_transaction() and not guard.calls:
-                self.guards.pop(id(guard.db), None)
+            if not hooked.has_owned_transaction() and not hooked.is_in_call():
+                self.states.pop(id(hooked.db), None)
 
     def end(self, control: Control | None, own: Callable[[Any], object], connection: Any) -> None:
-        guard = self.guard_of(connection)
-        if control is COMMIT or control and guard.has_owned_transaction():
-            return self.call(guard, control, partial(own, connection))
+        hooked = self.state_of(connection)
+        if control is COMMIT or control and hooked.has_owned_transaction():
+            return self.call(hooked, control, partial(own, connection))
         try:
             own(connection)
         finally:
             # A terminated connection may be busy, and the garbage collector has no greenlet.
-            if guard.has_owned_transaction():
-                guard.wait = None
-                self.call(guard, ROLLBACK, lambda: None)
+            if hooked.has_owned_transaction():
+                hooked.wait = None
+                self.call(hooked, ROLLBACK, lambda: None)
 
     def two_phase(self, control: Control, own: Callable[..., object], connection: Any, *rest: Any,
                   **options: Any) -> None:
-        """Unseen, a new transaction would pass for the last one, which has asserted already."""
-        self.call(self.guard_of(connection.connection), control,
+        """If the hook missed this, a new transaction would pass for the last, asserted one."""
+        self.call(self.state_of(connection.connection), control,
                   partial(own, connection, *rest, **options))
 
     def handle_error(self, context: Any) -> None:
         connection = context.connection
         if not connection or connection.closed or connection.invalidated:
             return
-        guard = self.guard_of(connection.connection)
-        guard.note_result(context.original_exception)  # also of a fetch
-        if isinstance(context.original_exception, FenceError) and guard.status() == BROKEN:
+        hooked = self.state_of(connection.connection)
+        hooked.note_result(context.original_exception)  # A fetch can fail too.
+        if isinstance(context.original_exception, FenceError) and hooked.status() == BROKEN:
             context.is_disconnect, context.invalidate_pool_on_disconnect = True, False
 
 
@@ -128,11 +129,11 @@ def listener_for(event: str) -> Callable[..., bool]:
                 getattr(dialect, event)(cursor, statement, *rest)
 
         dialect: Any = getattr(context := rest[-1], "dialect", None)
-        if not (found := getattr(dialect, unflushed.HOOK, None)):
+        if not (found := getattr(dialect, orm_changes.HOOK, None)):
             return False
-        if not (guard := found.guard_of(context.root_connection.connection)).is_needed():
+        if not (hooked := found.state_of(context.root_connection.connection)).needs_hook():
             return False
-        found.call(guard, statement, execute)
+        found.call(hooked, statement, execute)
         return True
     return listener
 
@@ -146,23 +147,23 @@ def watch_sessions() -> None:
 
     @wraps(modified)
     def on_modified(state: Any, *arguments: Any, **options: Any) -> Any:
-        unflushed.note_change(state)
+        orm_changes.note_change(state)
         return modified(state, *arguments, **options)
 
     @wraps(attach)
     def on_attach(session: Any, state: Any, *rest: Any) -> Any:
-        unflushed.note_change(state, session)
+        orm_changes.note_change(state, session)
         return attach(session, state, *rest)
 
     @wraps(flush)
     def on_flush(session: Any, *arguments: Any, **options: Any) -> Any:
-        with unflushed.with_their_owners(session):
+        with orm_changes.with_their_owners(session):
             return flush(session, *arguments, **options)
 
     orm.InstanceState._modified_event, orm.Session._before_attach = on_modified, on_attach
     orm.Session._flush = on_flush
-    listen(orm.Session, "before_flush", lambda session, *_: unflushed.refuse_late(session))
-    listen(orm.Session, "after_transaction_end", lambda session, _: unflushed.pending(session))
+    listen(orm.Session, "before_flush", lambda session, *_: orm_changes.refuse_late(session))
+    listen(orm.Session, "after_transaction_end", lambda session, _: orm_changes.pending(session))
 
 
 def require_support(dialect: Any) -> None:
@@ -185,13 +186,13 @@ def require_support(dialect: Any) -> None:
 
 def hook(engine: Any, require_owner: bool) -> None:
     dialect = engine.dialect
-    if not (found := getattr(dialect, unflushed.HOOK, None)):
+    if not (found := getattr(dialect, orm_changes.HOOK, None)):
         require_support(dialect)
         reserve(dialect)
         watch_sessions()
-        setattr(dialect, unflushed.HOOK, found := Hook(dialect))
+        setattr(dialect, orm_changes.HOOK, found := Hook(dialect))
         import_module("sqlalchemy.event").listen(dialect, "handle_error", found.handle_error)
-        for event in EXECUTES:  # those of the class come first, and `listen` cannot insert there
+        for event in EXECUTES:  # `listen` cannot insert before the listeners of the class.
             listeners = getattr(dialect.dispatch, event).parent_listeners
             if listener_for(event) not in listeners:
                 listeners.appendleft(listener_for(event))

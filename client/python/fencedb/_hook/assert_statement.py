@@ -1,0 +1,265 @@
+"""Asserts the current owners before each statement of the application, and follows its result."""
+from __future__ import annotations
+
+from contextlib import suppress
+from enum import Enum, auto
+from functools import partial
+from typing import Any, Callable
+
+from .._connection import statements as sql
+from .._connection.postgresql import BROKEN, IDLE, INERROR, INTRANS
+from .._connection.transient_errors import driver_error, is_disconnect, is_of_database, sqlstate
+from .._errors import ConnectionLost, FenceError, Refused, SetupError
+from .._runtime import Result, run_blocking
+from .._transaction.application_drivers import OUTSIDE
+from .._transaction.control import Kind
+from .._transaction.of_owner import IGNORED, doubted
+from .._transaction.ownership import Ownership
+from .connection_state import HookedConnection
+from .copies import IMPORTED_TWICE, is_in_foreign_block
+from .transaction_state import FencedTransaction
+
+MIXED = "send BEGIN, COMMIT, ROLLBACK and savepoints as statements of their own"
+NO_OWNER = ("no owner is current, and follow_owner was given require_owner; give a thread"
+            " fencedb.carry(function), or run the statement in fencedb.unfenced()")
+NEEDS_UNFENCED = ("While an owner is current, each statement runs in a transaction. Run this one in"
+                  " fencedb.unfenced().")
+
+
+class Phase(Enum):
+    """How far a call has come with a transaction that it must end."""
+
+    NONE = auto()
+    BEGUN = auto()  # The hook has sent BEGIN for an autocommit statement.
+    COMMIT_SENT = auto()  # If the connection breaks now, the outcome is unknown.
+
+
+def through_hook(connection: HookedConnection, query: Any, call: Callable[[], Result]) -> Result:
+    if not connection.needs_hook():
+        return call()
+    with HookedCall(connection, query):
+        return call()
+
+
+class HookedCall:
+    """A context manager around one call of the driver. `query` is its SQL, or a Control."""
+
+    def __init__(self, connection: HookedConnection, query: Any) -> None:
+        self.connection, self.blocks = connection, connection.blocks()
+        self.kind, self.savepoint, self.is_mixed = connection.classify(query)
+        self.phase = Phase.NONE
+        self.ending: list[FencedTransaction] = []  # These end with this call.
+
+    def __enter__(self) -> None:
+        run_blocking(self.__aenter__())
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        run_blocking(self.__aexit__(kind, error, traceback))
+
+    async def __aenter__(self) -> None:
+        self.connection.begin_call(self.kind)
+        try:
+            await self.before()
+        except BaseException as error:
+            await self.conclude(error)
+            raise
+        self.connection.begin_statement(self.kind)
+
+    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        self.connection.end_statement()
+        if (isinstance(error, GeneratorExit) and self.kind is Kind.STATEMENT
+                and self.connection.status() == INTRANS):
+            error = None  # A stream was closed early, but its statement had succeeded.
+        try:
+            if error is None:
+                await self.after()
+        except BaseException as failure:
+            await self.conclude(failure)
+            raise
+        await self.conclude(error)
+
+    def unasserted(self) -> list[Ownership]:
+        return list(dict.fromkeys(block.ownership for block in self.blocks
+                                  if not self.connection.transaction_of(block.ownership)))
+
+    async def before(self) -> None:
+        connection, kind = self.connection, self.kind
+        if self.is_mixed:
+            self.kind = Kind.STATEMENT
+            raise FenceError(MIXED)
+        for one in connection.transactions():
+            if connection.status() == IDLE:
+                one.after_unseen_end()
+                await connection.end_transactions([one])
+            elif one.is_read_only() and kind in (Kind.SETTING, Kind.RELEASE, Kind.ROLLBACK_TO):
+                # Each of these can make the transaction writable again, so it must assert anew.
+                await connection.end_transactions([one])
+        if kind is Kind.COMMIT:
+            await self.before_commit()
+        elif kind in (Kind.ROLLBACK, Kind.ROLLBACK_TO):
+            await self.before_rollback([one for one in connection.transactions()
+                                        if kind is Kind.ROLLBACK
+                                        or not one.return_to(self.savepoint)])
+        elif kind not in (Kind.BEGIN, Kind.SETTING, Kind.RELEASE):
+            await self.before_statement()
+
+    async def before_statement(self) -> None:
+        connection, kind = self.connection, self.kind
+        if is_in_foreign_block():
+            raise SetupError(IMPORTED_TWICE)
+        if kind is Kind.STATEMENT and connection.lacks_owner():
+            raise Refused(NO_OWNER)
+        if self.unasserted():
+            await connection.settle()
+        autocommits = connection.status() == IDLE and connection.autocommits()
+        if kind in (Kind.ROLE, Kind.SAVEPOINT) if autocommits else kind is Kind.PIPELINE:
+            return
+        for block in self.blocks:
+            block.require()
+        if connection.never_commits():  # An assertion would keep the key until the test ends.
+            for one in self.unasserted():
+                await one.session.call_from_anywhere(one.check, connection.wait)
+        elif kind is not Kind.LOCK:
+            if autocommits and self.blocks:
+                self.phase = Phase.BEGUN
+                await connection.begin()
+            await self.assert_owners()
+            if kind is Kind.STATEMENT:
+                for transaction in connection.transactions():
+                    transaction.before_statement()
+
+    async def assert_owners(self, at_commit: bool = False) -> None:
+        connection = self.connection
+        for ownership in self.unasserted():
+            transaction = connection.add_transaction(ownership)
+            try:
+                await transaction.send_assertion(at_commit)
+                await connection.settle()
+                if connection.status() == IDLE:  # The SQL edition would not object to that.
+                    raise FenceError(OUTSIDE)
+            except BaseException:
+                await connection.end_transactions([transaction])
+                raise
+
+    async def before_commit(self) -> None:
+        connection = self.connection
+        await connection.settle()
+        status = connection.status()
+        if status == IDLE or not (self.blocks or connection.has_owned_transaction()):
+            return
+        if status == BROKEN:  # The with statements of psycopg would end without an error.
+            raise ConnectionLost("the connection of this transaction broke")
+        for one in connection.transactions():
+            one.require_key()
+        for block in self.blocks:
+            if not connection.transaction_of(block.ownership):
+                block.require()
+        if status == INERROR:  # Every driver would report the rollback as a success.
+            raise FenceError(IGNORED)
+        await self.assert_owners(at_commit=True)
+        self.ending = connection.transactions()
+        for one in self.ending:
+            await one.before_commit()
+        self.phase = Phase.COMMIT_SENT
+
+    async def before_rollback(self, ending: list[FencedTransaction], may_ask: bool = True) -> None:
+        self.ending = ending
+        for one in ending:
+            try:
+                await one.before_rollback(may_ask)
+            except Exception as error:  # The rollback must be sent although a query has failed.
+                cause = driver_error(error)
+                if not (is_of_database(cause) or sqlstate(cause) or is_disconnect(cause)):
+                    raise
+
+    async def after(self) -> None:
+        connection = self.connection
+        connection.note_result(None)
+        if self.phase is Phase.BEGUN:
+            await self.commit_own_transaction()
+        if self.phase is Phase.COMMIT_SENT:
+            await connection.settle()
+            for one in self.ending:
+                one.after_commit()
+        for one in connection.transactions():
+            if self.kind is Kind.SAVEPOINT:
+                one.set_savepoint(self.savepoint)
+            elif self.kind is Kind.RELEASE:
+                one.release_savepoint(self.savepoint)
+
+    async def commit_own_transaction(self) -> None:
+        await self.before_commit()
+        if self.phase is Phase.COMMIT_SENT:
+            await self.connection.run(sql.COMMIT)
+
+    async def conclude(self, error: BaseException | None) -> None:
+        """Raises what the application should get instead of `error`, if anything."""
+        try:
+            if error is not None:
+                await self.after_error(error)
+            if isinstance(error, Exception):
+                explained = await self.explain(error)
+                if isinstance(explained, Refused):
+                    self.remember(explained)
+                if explained is not error:
+                    raise explained
+        finally:
+            self.connection.end_call()
+            await self.connection.end_transactions(self.ending)
+
+    async def after_error(self, error: BaseException) -> None:
+        connection = self.connection
+        connection.note_result(error)
+        if self.kind in (Kind.ROLLBACK, Kind.ROLLBACK_TO):
+            return
+        for ownership in self.unasserted():
+            ownership.attempt()
+        for one in connection.transactions():
+            one.after_error(error)
+        if self.phase is not Phase.NONE or self.kind is Kind.COMMIT:
+            await self.roll_back(error)
+        elif self.blocks:
+            connection.note_error_under_owner()
+
+    async def roll_back(self, error: BaseException) -> None:
+        """Ends a transaction that this call should have committed."""
+        connection = self.connection
+        connection.forget_abort()
+        if sqlstate(driver_error(error)) in ("25001", "2D000") and hasattr(error, "add_note"):
+            error.add_note(NEEDS_UNFENCED)
+        try:
+            await self.before_rollback(connection.transactions(), isinstance(error, Exception))
+            with suppress(Exception):
+                await connection.roll_back()
+        finally:
+            # An application in autocommit would take its next statements for committed.
+            if self.kind is not Kind.COMMIT and connection.status() != IDLE:
+                connection.discard()
+
+    async def explain(self, error: Exception) -> Exception:
+        """Returns the loss that has caused the error, or the error itself."""
+        owners = [one.ownership for one in self.connection.transactions() if not one.is_read_only()]
+        owners += [block.ownership for block in self.blocks if block.ownership not in owners]
+        broke = is_disconnect(error) or isinstance(error, ConnectionError)
+        for one in owners:
+            if broke:
+                loss = await one.session.call_from_anywhere(partial(one.explain, error),
+                                                            self.connection.wait)
+                if isinstance(loss, Refused):
+                    return doubted(loss) if self.phase is Phase.COMMIT_SENT else loss
+            elif sqlstate(driver_error(error)) != "57014":
+                # This needs no event loop, because only a broken connection causes a query.
+                error = await one.explain(error)
+            elif one.lease.error and not one.outlasted_in:  # The loss has cancelled the statement.
+                return one.lease.error
+        return error
+
+    def remember(self, refusal: Refused) -> None:
+        """Makes the lost owner's block, and those inside it, raise the refusal at their end. An
+        enclosing block may handle it."""
+        is_inside = False
+        for block in self.blocks:
+            if is_inside := is_inside or block.ended or bool(block.ownership.lease.error):
+                block.note_refusal(refusal)
+                if transaction := self.connection.transaction_of(block.ownership):
+                    transaction.note_refusal(refusal)

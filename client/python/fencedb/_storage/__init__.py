@@ -1,0 +1,1 @@
+"""What a key stores: its log and its values."""
