@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"time"
 )
 
@@ -23,8 +24,9 @@ func WithOnOvertaken(overtaken func(stored int64)) Option {
 
 // Once runs a scheduled job. It calls work as the key's owner, unless this tick or a later one is
 // done, and returns whether it called work. Other callers wait while one runs the job, so a run
-// that fails or crashes is repeated. To use a time as the tick, pass the scheduled time's Unix(),
-// as the other clients do.
+// that fails or crashes is repeated. A skip is logged to WithEventLogger. To use a time as the
+// tick, pass the scheduled time's Unix(), as the other clients do. Their tick for a date is that
+// date's midnight in UTC.
 //
 // The tick is done when the transaction given to Owner.Finish commits. Without that call, it is
 // done when work returns nil before ctx ends. If the job's last transaction was rolled back, Once
@@ -66,13 +68,7 @@ func (s *Session) once(ctx context.Context, namespace, key string, tick sql.Null
 	if err != nil {
 		return false, err
 	} else if o == nil {
-		if last := r.job.last; last.State == "overtaken" && r.overtaken != nil {
-			r.overtaken(last.Tick)
-		} else if last.State == "overtaken" {
-			s.log(r.about(warning("overtaken")),
-				"fencedb: tick %d of %v is skipped, because tick %d is done", tick.Int64, r.name,
-				last.Tick)
-		}
+		r.reportSkip()
 		return false, nil
 	}
 	defer o.Release()
@@ -80,6 +76,26 @@ func (s *Session) once(ctx context.Context, namespace, key string, tick sql.Null
 		err = o.orAbandon(func() error { return o.conclude(ctx) })
 	}
 	return true, err
+}
+
+// reportSkip logs why the last poll has skipped the job, and calls the function of WithOnOvertaken.
+func (r request) reportSkip() {
+	tick, last := r.job.tick, r.job.last
+	e, run, reason := info("skipped"), "the run", "it is done"
+	if tick.Valid {
+		run = fmt.Sprintf("tick %d", tick.Int64)
+	}
+	if last.State == "overtaken" {
+		reason = fmt.Sprintf("the later tick %d is done", last.Tick)
+		if r.overtaken == nil {
+			e = warning("overtaken")
+		} else {
+			defer r.overtaken(last.Tick)
+		}
+	} else if !tick.Valid || r.interval > 0 && tick.Int64 != last.Tick {
+		reason = fmt.Sprintf("it last ran less than %v ago", r.interval)
+	}
+	r.session.log(r.about(e), "fencedb: skipped %s of %v, because %s", run, r.name, reason)
 }
 
 // conclude asks the database to mark the run, after its work has returned nil.
@@ -133,7 +149,8 @@ func (o *Owner) notDone(explicit bool, errs ...error) error {
 			return o.noted(err)
 		}
 	}
-	reason := "one of its transactions was rolled back or is still open, or the server has crashed"
+	reason := "one of its transactions was rolled back or is still open, or the server has crashed;" +
+		" to let one transaction decide whether the job is done, call Owner.Finish in it"
 	if explicit {
 		reason = "no transaction that was given to Finish or FinishWith has committed"
 	}

@@ -77,6 +77,16 @@ TEST_P(Jobs, OvertakenTickIsLoggedUnlessThereIsACallback) {
                                 "because the later tick -1 is done"});
 }
 
+TEST_P(Jobs, SkipIsLoggedIfTheCallerItselfHoldsTheKey) {
+  const Session session = open(admin);
+  EXPECT_TRUE(session.once("n", "k", 1, succeed));
+  const Owner outer = session.acquire("n", "k");
+  AcquireOptions options;
+  options.wait = 0ms;
+  EXPECT_FALSE(session.once("n", "k", 1, succeed, options));
+  EXPECT_EQ(logged.count("because it is done; the caller itself holds the key"), 1);
+}
+
 TEST_P(Jobs, BadArgumentsAreRejected) {
   const Session session = open(admin);
   EXPECT_EQ(OUTCOME(session.once("n", "k", Schedule(), succeed)), "programming ZF010");

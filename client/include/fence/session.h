@@ -26,8 +26,8 @@ struct SessionOptions {
   std::string label;
   // Gets one line for each stall, loss, overtaken tick, long wait and session that cannot be
   // evicted. If on_error is empty, it also gets the start, the course and the end of each outage.
-  // Any thread may call it, and it must not call this session. By default the lines go to standard
-  // error.
+  // Session::log_skips adds skipped jobs. Any thread may call it, and it must not call this
+  // session. By default the lines go to standard error.
   std::function<void(const std::string&)> log;
   // Gets failures that are retried or cannot be thrown, and exceptions that a callback throws. Any
   // thread may call it, and it must not block.
@@ -183,6 +183,9 @@ class Session {
   std::optional<Owner> acquire_if_due(const std::string& ns, const std::string& key,
                                       const Schedule& schedule, const AcquireOptions& options,
                                       const OnOvertaken& on_overtaken) const;
+  // From now on, logs each skipped job with its reason. Without this call, a skip is logged only as
+  // a warning: for an overtaken tick without an OnOvertaken, or if this thread holds the job's key.
+  void log_skips() const;
 
   // Ends all waits with Cancelled, releases all keys, and waits for the session's threads. Failures
   // go to on_error, and those leases expire by themselves. The destructor calls it.

@@ -77,17 +77,34 @@ Campaign::Campaign(std::shared_ptr<SessionState> session, const std::string& ns,
 
 std::optional<Owner> Campaign::acquire_if_due(const OnOvertaken& on_overtaken) {
   std::optional<Owner> owner = try_acquire();
-  if (!owner && !skipped_) {
+  if (skipped_) {
+    report_skip(on_overtaken);
+  } else if (!owner) {
     run_out();
   }
-  if (overtaken_by_ && on_overtaken) {
-    on_overtaken(*overtaken_by_);
-  } else if (overtaken_by_) {
-    session_->log("skipped tick " + std::to_string(schedule_.tick.value()) + " of the key " +
-                  name_of(ns_, key_) + ", because the later tick " +
-                  std::to_string(*overtaken_by_) + " is done");
-  }
   return owner;
+}
+
+void Campaign::report_skip(const OnOvertaken& on_overtaken) const {
+  const std::optional<int64_t>& tick = schedule_.tick;
+  const bool is_overtaken = tick && done_tick_ > tick;
+  std::string reason = "it is done";
+  if (is_overtaken) {
+    reason = "the later tick " + std::to_string(done_tick_.value()) + " is done";
+  } else if (schedule_.min_interval && (!tick || done_tick_ != tick)) {
+    reason = "it last ran less than " + std::to_string(schedule_.min_interval->count()) + " ms ago";
+  }
+  const bool is_held = acquired.holder(*pool_, ns_, key_) != nullptr;
+  if (is_held) {
+    reason += "; the caller itself holds the key, so this call could never run the job";
+  }
+  if (session_->logs_skips || is_held || (is_overtaken && !on_overtaken)) {
+    session_->log("skipped " + (tick ? "tick " + std::to_string(*tick) : "the run") +
+                  " of the key " + name_of(ns_, key_) + ", because " + reason);
+  }
+  if (is_overtaken && on_overtaken) {
+    on_overtaken(done_tick_.value());
+  }
 }
 
 // This is a guess, since the thread may have handed its Owner on. So it is made only for a wait
@@ -213,8 +230,8 @@ std::optional<Owner> Campaign::poll(std::shared_ptr<void> turn) {
   const std::string state = answer["state"].text();
   if (state == "done" || state == "overtaken") {
     skipped_ = true;
-    if (state == "overtaken") {
-      overtaken_by_ = Value(answer["tick"].text()).integer();
+    if (const std::string tick = answer["tick"].text(); schedule_.tick && !tick.empty()) {
+      done_tick_ = Value(tick).integer();
     }
     if (!lacks_job_calls_) {
       place().undo.reset();  // fence_once has resigned

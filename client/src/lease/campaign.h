@@ -37,6 +37,7 @@ class Campaign {
   Json ask();
   Json enter_line(const char* function, Values values);
   void report_wait();
+  void report_skip(const OnOvertaken& on_overtaken) const;
   std::string owner_name() const;
   std::string failover_obstacle() const;
   std::shared_ptr<OwnerState> make_owner(int64_t epoch, int64_t last_idx, bool evicted);
@@ -68,7 +69,7 @@ class Campaign {
 
   bool lacks_job_calls_ = false;
   bool skipped_ = false;
-  std::optional<int64_t> overtaken_by_;
+  std::optional<int64_t> done_tick_;  // the highest, as the poll that skipped has found it
 };
 
 }  // namespace client

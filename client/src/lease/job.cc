@@ -89,9 +89,11 @@ void run_job(Owner* handle, const std::function<void(Owner&)>& job) {
   }
   if (!conclude(*owner, *steps)) {
     log->require_open();
-    reject_run(*log, std::string(owner->finish_called ? "finish()" : "its last transaction") +
-                         " did not commit; hint: repeat the transaction, or let its error end the "
-                         "job");
+    reject_run(*log, owner->finish_called
+                         ? "finish() did not commit; hint: repeat the transaction, or let its "
+                           "error end the job"
+                         : "its last transaction did not commit; hint: repeat it, or call finish() "
+                           "in the transaction that decides whether the job is done");
   }
 }
 

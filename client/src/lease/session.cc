@@ -70,6 +70,8 @@ bool Session::once(const std::string& ns, const std::string& key, const Schedule
   return owner.has_value();
 }
 
+void Session::log_skips() const { usable(state_)->logs_skips = true; }
+
 void Session::close() const {
   if (is_usable(state_)) {
     usable(state_)->close();

@@ -30,6 +30,7 @@ class SessionState : public ProcessLocal {
   const std::shared_ptr<Channel> channel;
   Outage outage;
   Waiters waiters;
+  std::atomic<bool> logs_skips = false;
 
   // Opens the connection for renewals, unless it is there.
   void prepare();

@@ -206,7 +206,11 @@ class Actor {
   Actor(const fence::Database& database, const fence::SessionOptions& options)
       : session_(database, options, max_stall()),
         engine_(database.engine()),
-        label_(options.label) {}
+        label_(options.label) {
+    if (std::getenv("EVENTS") != nullptr) {
+      session_.log_skips();
+    }
+  }
 
   // Until the end of the input.
   void obey() {

@@ -1,5 +1,7 @@
 """When a scheduled job counts as done. README.md explains the steps."""
 import contextlib
+import json
+import re
 import shutil
 import uuid
 
@@ -89,6 +91,8 @@ def play(stage, left_out=()):
             order.paused()
             stage.one(f"SELECT oplog_metadata_upsert('scene', ?, 2, '{uuid.uuid4()}')", key)
         answer = order.go() if "pause" in steps else order.answer()
+        if name == "the last own one fails" and answer == "other":
+            assert "finish" in " ".join(order.reply()).lower(), "the error names no remedy"
         assert ("thrown" in order.reply()) == steps.endswith("throw"), order.reply()
         done = stage.one("SELECT count(*) FROM fenced_values WHERE key = ? AND name = 'fence.tick'",
                          key)
@@ -140,17 +144,33 @@ def test_with_the_sqlite_library_of_0_3_0(stage, monkeypatch):
     play(stage)
 
 
+def logged_skips(actor):
+    """The key and the reason of each skip that the actor has logged."""
+    found = []
+    for line in actor.said().splitlines():
+        if line.startswith("event "):
+            event = json.loads(line.removeprefix("event "))
+            line = event["message"]
+            assert "skipped" not in line or (event["event"], event["level"]) == ("skipped", "info")
+        found += re.findall(r"""skipped .*['"](\w)['"].*, because (.*)""", line)
+    return found
+
+
 @plays(*ENGINES)
 @minimal
-def test_a_job_is_skipped_if_it_is_done_overtaken_or_within_its_interval(stage):
+def test_a_job_is_skipped_if_it_is_done_overtaken_or_within_its_interval(stage, monkeypatch):
+    monkeypatch.setenv("EVENTS", "1")
     a, b = stage.actor("a"), stage.actor("b")
     hour = 3_600_000
     overtaken = "skipped" if stage.client == "java" else "overtaken:9"  # its once returns a boolean
 
-    assert [a.ask("job k 9 - 0"), b.ask("job k 9 - 0"), b.ask("job k 8 - 0")] == [
-        "ran", "skipped", overtaken]
+    assert [a.ask("job k 9 - 0"), b.ask("job k 9 - 0"), b.ask("job k 8 - 0"),
+            b.ask(f"job k 9 {hour} 0")] == ["ran", "skipped", overtaken, "skipped"]
     assert [a.ask(f"job j - {hour} 0 throw"), b.ask(f"job j - {hour} 0"),
             a.ask(f"job j - {hour} 0"), a.ask(f"job j 1 {hour} 0")] == [
         "other", "ran", "skipped", "skipped"]
+    assert logged_skips(b) == [("k", "it is done"), ("k", "the later tick 9 is done"),
+                               ("k", "it is done")]
+    assert [(key, "less than" in reason) for key, reason in logged_skips(a)] == [("j", True)] * 2
     wait_until(lambda: a.ask("job j - 50 0") == "ran")
     assert (a.ask("job i - - 0"), stage.leases()) == ("other", 0)

@@ -131,7 +131,8 @@ func TestAnOvertakenTickIsLogged(t *testing.T) {
 	s.isDone(-9)
 
 	s.equal(len(said), 1)
-	s.equal(<-said, `fencedb: tick -9 of "scene" "`+s.key+`" is skipped, because tick -8 is done`)
+	s.equal(<-said,
+		`fencedb: skipped tick -9 of "scene" "`+s.key+`", because the later tick -8 is done`)
 }
 
 func TestAJobOnAPgxpool(t *testing.T) {
