@@ -190,6 +190,19 @@ int64_t Arguments::number(const std::string& flag, int64_t otherwise, int64_t le
                    : otherwise;
 }
 
+std::optional<int64_t> Arguments::tick(const std::string& flag) const {
+  if (!has(flag)) {
+    return std::nullopt;
+  }
+  const auto& [typed, text] = given_.at(flag);
+  const std::optional<int64_t> tick = parse_tick(text);
+  if (!tick) {
+    reject(typed + " must be an integer of 64 bits, or a valid date such as 2027-01-31, not \"" +
+           text + "\"");
+  }
+  return tick;
+}
+
 std::string Arguments::choice(const std::string& flag, const std::string& usual,
                               const std::string& other) const {
   if (!has(flag)) {

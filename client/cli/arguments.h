@@ -31,6 +31,8 @@ class Arguments {
   std::string text(const std::string& flag) const { return has(flag) ? given_.at(flag).value : ""; }
   int64_t number(const std::string& flag, int64_t otherwise, int64_t least = 0,
                  int64_t most = INT64_MAX) const;
+  // An integer or a date, as parse_tick reads it. None if the flag is not given.
+  std::optional<int64_t> tick(const std::string& flag) const;
   // The first of the two if the flag is not given.
   std::string choice(const std::string& flag, const std::string& usual,
                      const std::string& other) const;

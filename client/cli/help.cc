@@ -177,6 +177,8 @@ Exit manual(const Arguments& /*arguments*/) {
                   "run a backup on only one host at a time") +
         roff_item("fence run cron report --min-interval 30m --skip-status 0 -- ./report.sh",
                   "run an hourly job once, although it is in the crontab of several hosts") +
+        roff_item("fence run cron bill --tick $(date -uI) --skip-status 0 -- ./bill.sh",
+                  "run a job once on each date in UTC, however often it is started") +
         roff_item("fence run app sync --max-stall 5m --progress-file sync.log -- ./sync.sh",
                   "give the key up if the command has not written to its log for five minutes") +
         roff_item("fence top --url postgresql://db1/orders", "monitor a PostgreSQL database") +

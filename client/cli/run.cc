@@ -90,9 +90,7 @@ struct Plan {
     }
     acquiring.on_lost = [](const Error& /*loss*/) { ProcessGroup::wake(); };
     acquiring.cancellation = cancellation;
-    if (arguments.has("tick")) {
-      schedule.tick = arguments.number("tick", 0, INT64_MIN);
-    }
+    schedule.tick = arguments.tick("tick");
     schedule.min_interval =
         arguments.duration("min-interval", Duration(1), Bare::refused, longest_interval);
     if (arguments.has("skip-status")) {
@@ -119,18 +117,25 @@ bool is_outer_run(const std::string& owner) {
   return !owner.empty() && environment(outer_runs).find(owner) != std::string::npos;
 }
 
-// Only for a wait without a limit, since the outer run may end first. The database is asked,
-// because two URLs can name the same one.
-void require_not_nested(const Database& database, const Arguments& arguments, const Plan& plan) {
-  if (plan.acquiring.wait || environment(outer_runs).empty()) {
-    return;
+// Whether an outer run owns the key. The database is asked, because two URLs can name the same one.
+bool is_nested(const Database& database, const Arguments& arguments) {
+  if (environment(outer_runs).empty()) {
+    return false;
   }
   const std::string sql = "SELECT writer FROM " + database.qualified("fence_leases") +
                           " WHERE namespace = $1 AND key = $2";
   const Values key = {arguments.operands()[0], arguments.operands()[1]};
-  if (is_outer_run(read_primary(database, sql, key).value().text())) {
-    throw ProgrammingError(nested_run);
-  }
+  return is_outer_run(read_primary(database, sql, key).value().text());
+}
+
+// The job has been skipped, so a failure of this check must not change the exit status.
+void warn_if_nested(const Database& database, const Arguments& arguments) {
+  const auto check = [&] {
+    if (is_nested(database, arguments)) {
+      warn(arguments, "skipped: the caller itself holds the key, in an outer `fence run`");
+    }
+  };
+  run_reported(check, nullptr);
 }
 
 std::vector<std::string> variables_of(const Owner& owner, const std::string& url) {
@@ -317,8 +322,14 @@ Exit wait_and_run(const Arguments& arguments) {
   Access::state(*session)->on_outage = [&arguments](const OutageEvent& event) {
     warn_of_outage(arguments, event);
   };
-  require_not_nested(database, arguments, plan);
+  // A wait with a limit may go ahead, since the outer run may end first.
+  if (!plan.acquiring.wait && is_nested(database, arguments)) {
+    throw ProgrammingError(nested_run);
+  }
   owner = await_turn(*session, arguments, plan);
+  if (!owner) {
+    warn_if_nested(database, arguments);
+  }
   tells_wait = false;
   return owner ? run_as_owner(&group, &*owner, database.engine(), arguments, plan)
                : plan.skip_status.value_or(Exit::done);

@@ -1,6 +1,8 @@
 #include "client/cli/times.h"
 
 #include <algorithm>
+#include <charconv>
+#include <cstring>
 #include <ctime>
 #include <map>
 
@@ -138,6 +140,17 @@ std::optional<Duration> parse_duration(std::string_view text, Duration most) {
     take(&text, " ");
   } while (!text.empty() && sum <= most);
   return sum <= most ? std::optional(std::max(sum, least)) : std::nullopt;
+}
+
+std::optional<int64_t> parse_tick(std::string_view text) {
+  int64_t number = 0;  // it may have leading zeros, as from date +%j
+  const char* end = text.data() + text.size();
+  const std::from_chars_result parsed = std::from_chars(text.data(), end, number);
+  if (parsed.ec == std::errc() && parsed.ptr == end) {
+    return number;
+  }
+  const auto ms = text.size() == std::strlen("YYYY-MM-DD") ? parse_date(text) : std::nullopt;
+  return ms ? std::optional(*ms / 1000) : std::nullopt;
 }
 
 std::optional<int64_t> parse_time(const std::string& text, int64_t now_ms) {

@@ -1,4 +1,5 @@
 """Scheduled jobs under `fence run`: what counts as done, and who skips."""
+import json
 import shutil
 import signal
 from pathlib import Path
@@ -13,6 +14,7 @@ from program import wait_until
 from sql_edition import INSTALLER
 
 SCHEDULES = pytest.mark.parametrize("schedule", ["--tick=7", "--min-interval=1h"])
+TICKS = json.loads((variant.TOP / "regress/conformance/vectors/ticks.json").read_bytes())
 pytestmark = pytest.mark.usefixtures("run")
 
 
@@ -27,6 +29,30 @@ def test_a_tick_runs_once_and_covers_earlier_ones(database):
     assert bytes(one(database, "SELECT value FROM fenced_values WHERE name = 'fence.tick'")) == b"8"
     assert one(database, "SELECT epoch FROM oplog_status") == 4, "a skip does not take the key"
     assert runs("") and runs(f"--tick {2**63 - 1}") and not runs(f"--tick {2**63 - 1}")
+
+
+@ON_SQLITE
+@pytest.mark.parametrize("zone", ["UTC0", "FAR-14"])
+def test_a_date_stands_for_its_midnight_in_utc(database, monkeypatch, zone):
+    monkeypatch.setenv("TZ", zone)
+    for date, tick in TICKS["dates"].items():
+        fence_run(f"run n {date} --tick {date} -- true")
+        assert int(one(database, "SELECT value FROM fenced_values"
+                       " WHERE key = ? AND name = 'fence.tick'", date)) == tick
+
+
+@ON_SQLITE
+def test_a_malformed_date_is_refused():
+    for text in *TICKS["malformed"], "2027-01-31t03:00", "2027-01-31 ", str(2**63):
+        assert f'a valid date such as 2027-01-31, not "{text}"' in fence_run(
+            f"run n k --tick '{text}' -- echo ran", status=2)
+
+
+@ON_SQLITE
+def test_a_skip_warns_if_an_outer_run_holds_the_key():
+    inner = f"{FENCE} run n k --tick 7 --no-wait --skip-status 0 -- true"
+    assert runs("--tick 7") and fence_run(f"run n other -- {inner}") == ""
+    assert "the caller itself holds the key" in fence_run(f"run n k -- {inner}")
 
 
 @ON_SQLITE
