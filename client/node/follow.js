@@ -4,8 +4,8 @@ const check = require('./arguments');
 const { hooks } = require('./current');
 const { SetupError } = require('./errors');
 const { Drain } = require('./fleet/drain');
-const { currentBlocks } = require('./transaction/block');
-const { hookClient, hookModule, hookPool } = require('./transaction/hook_pg');
+const { hookClient, hookModule, hookPool } = require('./hook/adapter_pg');
+const { currentBlocks } = require('./hook/current_block');
 
 /** @param {any} target @param {unknown} [options] */
 function followOwner(target, options) {

@@ -7,10 +7,10 @@ const { Conflict, ConnectionLost, Contended, FenceError, Refused, SetupError, Un
 const { load, loadablePath, sqlEdition } = require('./extension');
 const { shardOf } = require('./fleet/hash');
 const { currentOwner, followOwner } = require('./follow');
+const { prismaExtension } = require('./hook/adapter_prisma');
 const { lead } = require('./lead');
 const { Owner } = require('./owner');
 const { Session } = require('./session');
-const { prismaExtension } = require('./transaction/hook_prisma');
 
 // A literal of plain names, which is what lets an ES module import them by name.
 module.exports = {

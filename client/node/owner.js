@@ -5,13 +5,13 @@ const { pause } = require('./clock');
 const { SQL } = require('./connection/statements');
 const { hooks, only } = require('./current');
 const { escape } = require('./errors');
+const { Block } = require('./hook/current_block');
 const { take } = require('./lease/campaign');
 const { SessionState } = require('./lease/session_state');
 const { Lease } = require('./lease/states');
-const { Block } = require('./transaction/block');
-const { Transactions } = require('./transaction/of_application');
-const { OwnerCalls } = require('./transaction/owner_calls');
-const { get, put } = require('./transaction/values');
+const { KeyLog } = require('./storage/oplog');
+const { get, put } = require('./storage/values');
+const { Ownership } = require('./transaction/ownership');
 const { wrap } = require('./transaction/wrapped_pool');
 /** @import { Key } from './index' */
 
@@ -25,7 +25,7 @@ let within;
 
 /** @template Db */
 class Owner {
-  #lease; #transactions; #calls;
+  #lease; #ownership; #log;
   /** @type {Promise<void> | undefined} */
   #ended;
   #wasCurrent = false;
@@ -33,17 +33,17 @@ class Owner {
   /** @param {Lease} lease @param {import('./lease/job').Job} [job] */
   constructor(lease, job) {
     this.#lease = lease;
-    this.#transactions = new Transactions(lease, job);
-    this.#calls = new OwnerCalls(this.#transactions);
+    this.#ownership = new Ownership(lease, job);
+    this.#log = new KeyLog(this.#ownership);
     lease.session.leases.set(lease, () => this.#end('release'));
     lease.asOwner = (abort) =>
-      hooks.installed ? only([new Block(this.#transactions, this)], abort) : abort();
+      hooks.installed ? only([new Block(this.#ownership, this)], abort) : abort();
   }
 
   /** @type {Block['run']} */
   #inBlock(work) {
     this.#wasCurrent = true;
-    return new Block(this.#transactions, this).run(work);
+    return new Block(this.#ownership, this).run(work);
   }
 
   static {
@@ -52,13 +52,13 @@ class Owner {
       try {
         result = await owner.#inBlock(work);
       } catch (thrown) {
-        const error = await owner.#transactions.explain(thrown);
+        const error = await owner.#ownership.explain(thrown);
         await owner.#leave('failure').catch(() => {});
         throw error;
       }
-      const early = owner.#ended, transactions = owner.#transactions;
+      const early = owner.#ended, ownership = owner.#ownership;
       await owner.#leave('success');
-      if (early && transactions.steps) await transactions.settle();  // throws unless it is done
+      if (early && ownership.steps) await ownership.settle();  // throws unless it is done
       return result;
     };
   }
@@ -111,16 +111,16 @@ class Owner {
     return await this.#inBlock(work);
   }
 
-  get assertion() { return this.#transactions.assertion; }
+  get assertion() { return this.#ownership.ofApplication.assertion; }
   /** @param {unknown} db */
-  assertOn(db) { return this.#transactions.assertOn(db); }
+  assertOn(db) { return this.#ownership.ofApplication.assertOn(db); }
   /** @param {unknown} db */
-  finish(db) { return this.#transactions.finish(db); }
+  finish(db) { return this.#ownership.ofApplication.finish(db); }
   /** @type {<Pool>(pool: Pool) => Pool} */
-  wrap(pool) { return wrap(this.#transactions, pool); }
+  wrap(pool) { return wrap(this.#ownership, pool); }
 
   async release() {
-    if (this.#calls.inner) throw new Error('cannot release the key inside its transaction');
+    if (this.#ownership.inner) throw new Error('cannot release the key inside its transaction');
     if (hooks.installed && !this.#wasCurrent && !this.#lease.group) {
       this.#lease.session.logger.warnOnce('never-current', 'a key was acquired without work, so'
         + ' followOwner has fenced nothing for it', 'pass the work to acquire, or call owner.use',
@@ -146,39 +146,39 @@ class Owner {
   /** @param {Cause} cause */
   async #giveUp(cause) {
     const lease = this.#lease, { leases, releases } = lease.session;
-    const transactions = this.#transactions, { steps } = transactions, { queue } = this.#calls;
+    const ownership = this.#ownership, { steps, queue } = ownership;
     const turn = queue.enter();
-    if (turn) await this.#calls.awaitEarlier(turn, steps && cause !== 'release');
+    if (turn) await ownership.awaitEarlier(turn, steps && cause !== 'release');
     // A release in the application's transaction would let a failed job's writes commit.
     const settles = cause === 'success' || cause === 'release' && !steps;
     let released = false, mayPass = false;
     try {
-      if (settles) released = await transactions.settle();
+      if (settles) released = await ownership.settle();
       mayPass = !released && (cause === 'success' || cause === 'failure' && !lease.resumes);
     } finally {
-      const blocked = !released && await transactions.blocksRelease();
-      if (mayPass) transactions.passRelease();
+      const blocked = !released && await ownership.ofApplication.blockRelease();
+      if (mayPass) ownership.passRelease();
       lease.drop();
       Promise.resolve(turn).then(() => queue.leave());
       if (blocked) releases.giveUpLater(lease);
       else if (released) lease.announceRelease();
-      else if (!transactions.outlasted) await releases.giveUp(lease);
+      else if (!ownership.isOutlasted) await releases.giveUp(lease);
       leases.delete(lease);
     }
   }
 
-  async check() { await this.#calls.turn((via) => via.call(SQL.check, this.#lease.me)); }
-  read(fromIdx = /** @type {bigint | number} */ (0n)) { return this.#calls.log.read(fromIdx); }
+  async check() { await this.#ownership.turn((via) => via.call(SQL.check, this.#lease.me)); }
+  read(fromIdx = /** @type {bigint | number} */ (0n)) { return this.#log.read(fromIdx); }
   /** @param {string | Uint8Array} payload */
-  append(payload) { return this.#calls.log.append(payload); }
+  append(payload) { return this.#log.append(payload); }
   /** @param {string} name @param {string | Uint8Array} value */
-  async put(name, value) { return this.#calls.turn(put(this.#lease, name, value)); }
+  async put(name, value) { return this.#ownership.turn(put(this.#lease, name, value)); }
   /** @param {string} name */
-  async get(name) { return this.#calls.turn(get(this.#lease, name)); }
+  async get(name) { return this.#ownership.turn(get(this.#lease, name)); }
   /** @param {bigint | number} throughIdx */
-  trim(throughIdx) { return this.#calls.log.trim(throughIdx); }
+  trim(throughIdx) { return this.#log.trim(throughIdx); }
   /** @type {<T>(work: (db: Db) => T | PromiseLike<T>) => Promise<T>} */
-  transaction(work) { return this.#calls.transaction(work); }
+  transaction(work) { return this.#ownership.transaction(work, this.#log); }
 }
 
 module.exports = { Owner, within };

@@ -51,7 +51,7 @@ const step = ({ lease }, query, sent) => after(query(...portable(lease, 'fence_a
     const value = randomUUID();
     return after(query(...portable(lease, 'fenced_put_text', STEP, value)), () => [value]);
   }
-  const xids = sent.filter((word) => word !== 'failed').join(' '), [, xid] = row;
+  const xids = sent.join(' '), [, xid] = row;
   return after(xids ? query(OPEN_ELSEWHERE, [xids]) : [''],
     ([open]) => [`${xid} ${open}`.trim(), xid]);
 });
@@ -65,7 +65,7 @@ function finish(job, query, steps = []) {
     return after(valueOf(job, query, TICK), (stored) => Boolean(skipped(job, stored)));
   }
   return job.lease.session.sqlite
-    ? after(valueOf(job, query, STEP), (stored) => put(steps.every((word) => word === stored)))
+    ? after(valueOf(job, query, STEP), (stored) => put(steps.every((one) => one === stored)))
     : after(query(UNCOMMITTED, [steps.join(' ')]), ([left]) => put(!left));
 }
 

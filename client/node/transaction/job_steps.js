@@ -1,97 +1,82 @@
 'use strict';
-// The steps of a scheduled job: the transactions that must have committed for its run to be done.
+// The record of a job's transactions, from which job_verdict.js decides whether the job is done.
+// A step is the text by which the database can tell whether one transaction has committed.
 const { after } = require('../clock');
-const { asQuery } = require('../connection/statements');
-const { ConnectionLost, FenceError, inDoubt } = require('../errors');
+const { portable } = require('../connection/statements');
 /** @import { Query } from '../connection/statements' */
 
-/** @typedef {{words: string[], attempts: number}} Earlier the steps at some moment */
-
-const FAILED = 'failed';
-
-/** @type {(reason: string) => FenceError} */
-const notDone = (reason) => new FenceError(`the tick is not done, because ${reason}`);
+/** @typedef {{steps: string[], failure?: object}} Earlier the record at some moment */
 
 class JobSteps {
-  /** The application has called `finish`, or taken the assertion, so only `finish` can mark it. */
-  explicit = false;
+  #needsFinish = false;
   /** @type {Set<string>} */
   #steps = new Set();
-  /** Those whose COMMIT a hook has seen. @type {Set<string>} */
+  /** The steps whose COMMIT a hook has seen. @type {Set<string>} */
   #committed = new Set();
-  #attempts = 0;
+  /** The latest failure, until a later transaction makes up for it. @type {object | undefined} */
+  #failure;
 
   /** @param {import('../lease/job').Job} job */
   constructor(job) { this.job = job; }
 
-  /** A transaction begins. It counts as failed until a step follows. */
-  attempt() {
-    this.#steps.add(FAILED);
-    this.#attempts += 1;
-  }
+  /** Whether only the application's own call of `finish` can mark the job. */
+  get needsFinish() { return this.#needsFinish; }
 
-  get hasFailed() { return this.#steps.has(FAILED); }
+  requireFinish() { this.#needsFinish = true; }
+
+  get hasFailed() { return Boolean(this.#failure); }
+
+  fail() { this.#failure = {}; }
 
   /** @returns {Earlier} */
-  soFar() { return { words: [...this.#steps], attempts: this.#attempts }; }
+  soFar() { return { steps: [...this.#steps], failure: this.#failure }; }
 
-  /** @param {Earlier} earlier */
-  mayHaveFailed({ words }) {
-    return words.some((word) => this.#steps.has(word) && !this.#committed.has(word));
+  /** Whether something in that part of the record may keep the job due. @param {Earlier} earlier */
+  mayKeepDue({ steps, failure }) {
+    return Boolean(failure) && this.hasFailed
+      || steps.some((step) => this.#steps.has(step) && !this.#committed.has(step));
   }
 
-  /** @param {Earlier} earlier */
-  #forget({ words, attempts }) {
-    for (const word of words) {
-      // Nothing is known of an attempt that has begun meanwhile.
-      if (word !== FAILED || attempts === this.#attempts) this.#steps.delete(word);
-      this.#committed.delete(word);
+  /** A failure that has happened since is another object, and so it stays. @param {Earlier} _ */
+  #forget({ steps, failure }) {
+    if (failure === this.#failure) this.#failure = undefined;
+    for (const step of steps) {
+      this.#steps.delete(step);
+      this.#committed.delete(step);
     }
   }
 
-  /** @param {Earlier} earlier @param {string} committed */
-  replace(earlier, committed) {
+  /**
+   * Notes the commit of a hooked transaction.
+   * @param {string} step its own @param {Earlier} earlier what it makes up for
+   */
+  noteCommit(step, earlier) {
     this.#forget(earlier);
-    this.#steps.add(committed);
-    this.#committed.add(committed);
-  }
-
-  /** Asserts the key, and gives the row `[steps, xid]`. @param {Query} query */
-  step(query) {
-    this.attempt();
-    const sent = this.soFar();
-    return after(this.job.step(query, sent.words), (row) => {
-      this.#forget(sent);
-      for (const word of row[0].split(' ')) this.#steps.add(word);
-      return row;
-    });
+    this.#steps.add(step);
+    this.#committed.add(step);
   }
 
   /**
-   * Marks the run if its steps stand, and throws unless it is done. After a loss, this only asks.
-   * @param {Query} [inside] a transaction of the application's that is still open
+   * Asserts the key in a transaction that decides the job from now on, and gives the row
+   * `[steps, xid]`. The transaction counts as failed until the database has answered.
+   * @param {Query} query
    */
-  async end(inside) {
-    const { lease } = this.job;
-    if (!this.explicit) lease.limits.guard();
-    const alone = asQuery((sql, values) => lease.session.call(sql, values).catch((error) => {
-      throw error instanceof ConnectionLost && !this.explicit ? inDoubt(error) : lease.note(error);
-    }));
-    if (!await this.#finish(inside ?? alone)) throw lease.loss ?? this.whyNotDone();
-  }
-
-  /** Marks the run in a hooked transaction that has outlasted its block. @param {Query} query */
-  async mark(query) { if (!await this.#finish(query)) throw this.whyNotDone(); }
-
-  /** @param {Query} query */
-  #finish(query) { return this.job.finish(query, this.explicit ? [FAILED] : [...this.#steps]); }
-
-  whyNotDone() {
-    return notDone(this.explicit
-      ? 'the transaction given to finish was rolled back, or there was none; after a rollback, and'
-        + " after using owner.assertion, call owner.finish(transaction) in the job's last one"
-      : 'a transaction of the job was rolled back or is still open, or the server has crashed');
+  step(query) {
+    this.fail();
+    const sent = this.soFar();
+    return after(this.job.step(query, sent.steps), (row) => {
+      this.#forget(sent);
+      for (const step of row[0].split(' ')) this.#steps.add(step);
+      return row;
+    });
   }
 }
 
-module.exports = { JobSteps, notDone };
+/**
+ * Asserts a key, as a step if its owner has a job, and gives the transaction's ID.
+ * @param {{lease: import('../lease/states').Lease, steps?: JobSteps}} owner @param {Query} query
+ */
+const assertKey = ({ lease, steps }, query) =>
+  after(steps?.step(query) ?? query(...portable(lease, 'fence_assert')), ([, xid]) => xid);
+
+module.exports = { JobSteps, assertKey };

@@ -4,14 +4,14 @@ const { after } = require('../clock');
 const { withSecret } = require('../connection/secret');
 const { SQL, WRITER, numbered, portable } = require('../connection/statements');
 const { isBreak } = require('../connection/transient_errors');
-const { ConnectionLost, FenceError, Refused, SetupError, driverError, hide, refusalIn } =
-  require('../errors');
+const { ConnectionLost, SetupError, driverError, hide, refusalIn } = require('../errors');
 const { noteReleaseInside } = require('../lease/release_queue');
-const { JobSteps } = require('./job_steps');
+const { assertKey } = require('./job_steps');
 /** @import { Query } from '../connection/statements' */
 /** @import { Lease } from '../lease/states' */
+/** @import { JobSteps } from './job_steps' */
 
-const REMEMBERED = 16;  // of the application's transactions
+const REMEMBERED = 16;  // how many of the application's transactions are kept
 
 /** Drizzle's transaction stands for the driver's connection. @type {(db: any) => any} */
 const unwrap = (db) => typeof db?.session?.client === 'object' ? db.session.client : db;
@@ -121,72 +121,66 @@ function queryOn(lease, db) {
   };
 }
 
-/** The transactions of one owner's work, which decide where its key is released. */
-class Transactions {
-  /** The open ones that the client has begun. @type {Set<import('./of_owner').Transaction>} */
-  own = new Set();
-  /** The application's. `xid` is undefined on SQLite. @type {{query: Query, xid?: string}[]} */
-  #asserted = [];
-  /** Those of their queries whose transactions are among `hooked`. */
-  #seenByHook = new WeakSet();
-  /** The key may have been asserted on a connection of the application's. */
-  exposed = false;
-  /** In the open transactions of hooked clients. @type {Set<import('./assertion').Assertion>} */
-  hooked = new Set();
-  /** The block has ended, and the last of those transactions releases the key. */
-  outlasted = false;
-  /** The label and epoch of the next owner, once asked for. @type {Promise<any> | undefined} */
-  successor;
+/** @typedef {{query: Query, xid?: string}} Asserted a transaction, which has no ID on SQLite */
 
-  /** @param {Lease} lease @param {import('../lease/job').Job} [job] */
-  constructor(lease, job) {
-    this.lease = lease;
-    this.steps = job && new JobSteps(job);
-  }
+/** The application's transactions in which one owner's key was asserted. */
+class ApplicationTransactions {
+  #owner;
+  /** @type {Asserted[]} */
+  #asserted = [];
+  /** The queries of the transactions that a hook follows too, and whose end it therefore sees. */
+  #seenByHook = new WeakSet();
+  #mayHaveAsserted = false;
+
+  /**
+   * @param {{lease: Lease, steps?: JobSteps, own: Iterable<{xid: unknown}>,
+   *   hooked: Iterable<{xid: unknown}>}} owner with its other open transactions
+   */
+  constructor(owner) { this.#owner = owner; }
+
+  /** Whether the key may have been asserted on a connection of the application. */
+  get mayHaveAsserted() { return this.#mayHaveAsserted; }
+
+  /** @param {string} xid */
+  includes(xid) { return this.#asserted.some((one) => one.xid === xid); }
 
   get assertion() {
-    const { lease } = this, [sql, values] = portable(lease, 'fence_assert');
+    const { lease, steps } = this.#owner, [sql, values] = portable(lease, 'fence_assert');
     lease.limits.guard();
-    lease.stallWatch.note();  // the client does not see it run
-    this.exposed = true;
-    if (this.steps) this.steps.explicit = true;  // no step tells whether that transaction commits
+    lease.stallWatch.note();  // the client will not see the assertion run
+    this.#mayHaveAsserted = true;
+    steps?.requireFinish();  // no step tells whether that transaction commits
     const text = lease.session.sqlite ? sql : numbered(sql), strings = sql.split('?');
-    const toJSON = () => ({ text });  // hides the writer
+    const toJSON = () => ({ text });  // this hides the writer
     return { text, sql, strings: Object.assign(strings, { raw: strings }), values,
       toJSON, [Symbol.for('nodejs.util.inspect.custom')]: toJSON };
   }
 
-  /** Asserts the key, and gives the transaction's ID. @param {Query} query */
-  assert(query) {
-    const row = this.steps?.step(query) ?? query(...portable(this.lease, 'fence_assert'));
-    return after(row, ([, xid]) => xid);
-  }
-
   /** @param {unknown} db */
   assertOn(db) {
-    const { lease } = this;
-    this.steps?.attempt();
-    const query = queryOn(lease, db);
+    const { lease, steps, own, hooked } = this.#owner;
+    steps?.fail();
+    const query = queryOn(lease, db), assert = () => assertKey(this.#owner, query);
     /** @param {string | undefined} xid */
     const remember = (xid) => {
       lease.stallWatch.note();
-      if ([...this.own].some((own) => own.xid === xid)) return;
-      if ([...this.hooked].some((one) => one.xid === xid)) this.#seenByHook.add(query);
+      if ([...own].some((one) => one.xid === xid)) return;
+      if ([...hooked].some((one) => one.xid === xid)) this.#seenByHook.add(query);
       const others = this.#asserted.filter((other) => other.xid !== xid);
       this.#asserted = [...others.slice(1 - REMEMBERED), { query, xid }];
-      this.exposed = true;
+      this.#mayHaveAsserted = true;
     };
     if (lease.session.sqlite) {
       lease.limits.guard();
-      return after(this.assert(query), remember);
+      return after(assert(), remember);
     }
     return (async () => {
       lease.limits.guard();
       // Only the extension refuses an assertion outside a transaction block.
-      if (lease.session.calls.extension && !mayWrap(db)) return remember(await this.assert(query));
+      if (lease.session.calls.extension && !mayWrap(db)) return remember(await assert());
       const [xid] = await query(SQL.xid.pg, []);
-      if (await this.assert(query) === xid) return remember(xid);
-      this.steps?.attempt();
+      if (await assert() === xid) return remember(xid);
+      steps?.fail();
       throw new SetupError('ZF012 configuration: an assertion needs an open transaction',
         { code: 'ZF012' });
     })();
@@ -194,17 +188,17 @@ class Transactions {
 
   /** @param {unknown} db */
   finish(db) {
-    const { steps } = this;
+    const { lease, steps } = this.#owner;
     if (!steps) throw new TypeError('only an owner from once can finish a tick');
     // Even if this fails, the end of the block must not mark the tick apart from the job.
-    steps.explicit = true;
-    const mark = () => steps.job.finish(queryOn(this.lease, db));
+    steps.requireFinish();
+    const mark = () => steps.job.finish(queryOn(lease, db));
     return after(after(this.assertOn(db), mark), () => {});
   }
 
-  /** The application's transactions that are still open. */
-  async #open() {
-    const { lease } = this, { session } = lease, open = [];
+  /** Gives the transactions that are still open, except those that a hook follows. */
+  async stillOpen() {
+    const { lease } = this.#owner, { session } = lease, open = [];
     for (const { query, xid } of this.#asserted) {
       if (xid && this.#seenByHook.has(query)) continue;
       // SQLite refuses an assertion outside a transaction.
@@ -216,66 +210,19 @@ class Transactions {
     return open;
   }
 
-  /** The hooked transactions that decide the job. Others may be using their clients. */
-  async #openWriters() {
-    const { session } = this.lease, writers = [];
-    for (const one of [...this.hooked]) {
-      const decides = this.#asserted.some(({ xid }) => xid === one.xid)
-        || await one.hasWritten((sql, values) => session.call(sql, values));
-      if (decides || one.isEnding) writers.push(one);
-    }
-    return writers;
+  /** Whether a release would wait for the write lock of one of these transactions. */
+  async blockRelease() {
+    return this.#owner.lease.session.sqlite && (await this.stillOpen()).length > 0;
   }
 
-  /** At the block's end, leaves the release to hooked transactions that are still open. */
-  passRelease() {
-    const { lease, hooked: [first] } = this;
-    this.outlasted = Boolean(first) && !lease.loss;
-    if (this.outlasted) noteReleaseInside(lease, first.xid, lease.expiresAt);
-  }
-
-  /**
-   * What to throw for an error that ended the work. An ORM wraps a refusal in its own way, and
-   * after an eviction it may report only its failed ROLLBACK, so the database is asked.
-   * @param {any} thrown
-   */
-  async explain(thrown) {
-    const { lease } = this;
-    hide(thrown, lease.writer);
-    if (thrown instanceof FenceError || !this.exposed) return thrown;
-    const error = driverError(thrown), refusal = refusalIn(error);
-    if (refusal instanceof Refused) return lease.noteIfMine(refusal);
-    if (isBreak(error)) return lease.explain(thrown);
-    // The work may have released the key, or have thrown because it knows of the loss.
-    if (lease.loss && (lease.state !== 'lost' || thrown?.cause === lease.loss)) return thrown;
-    const reason = await lease.explain(thrown);
-    return reason === thrown ? thrown : new Refused(reason.message, { ...reason, cause: thrown });
-  }
-
-  /** Whether a release would wait for the write lock of the application's own transaction. */
-  async blocksRelease() { return this.lease.session.sqlite && (await this.#open()).length > 0; }
-
-  /**
-   * Marks the run, if there is one, once the work has ended normally. If a transaction of the
-   * application's is still open, the mark and the release go into it, and the result is true.
-   */
-  async settle() {
-    const { lease, steps } = this;
-    const open = lease.loss ? [] : await this.#open().catch((error) => {
-      if (steps) throw error;
-      return [];
-    });
-    const last = open.length === 1 && !lease.loss ? open[0] : undefined;
-    const writers = steps && !lease.loss ? await this.#openWriters() : [];
-    if (writers.length === 0) await steps?.end(last?.query);
-    else if (writers.length + open.length > 1 || !writers[0].takeMark()) throw steps?.whyNotDone();
-    if (!last) return false;
+  /** Releases the key in an open transaction, and so at its commit. @param {Asserted} open */
+  async releaseIn({ query, xid }) {
+    const { lease } = this.#owner;
     lease.limits.guard();
     lease.noteReleaseSent();
-    await last.query(...portable(lease, 'fence_release'));
-    noteReleaseInside(lease, last.xid);
-    return true;
+    await query(...portable(lease, 'fence_release'));
+    noteReleaseInside(lease, xid);
   }
 }
 
-module.exports = { Transactions, WRAPPED };
+module.exports = { ApplicationTransactions, WRAPPED };

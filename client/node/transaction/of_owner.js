@@ -6,38 +6,46 @@ const { isDiskFull, isOutage } = require('../connection/transient_errors');
 const { ConnectionLost, FenceError, Refused, inDoubt } = require('../errors');
 const { commitDeadline } = require('../timing');
 const { borrow } = require('./borrow');
-const { Loan } = require('./loan');
-const { Transactions } = require('./of_application');
+const { EarlyEndWatch, endedEarly } = require('./ended_early');
+const { assertKey } = require('./job_steps');
 /** @import { Connection } from '../connection/connection' */
 /** @import { Sql } from '../connection/statements' */
+/** @import { Lease } from '../lease/states' */
+/** @import { JobSteps } from './job_steps' */
 
-/** @param {unknown} [cause] */
-const endedEarly = (cause) => new FenceError('the transaction has ended early: any writes before'
-  + " the work's own COMMIT are stored, and others may not be; do not ignore its errors, commit it"
-  + " or roll it back. For an ORM's own transaction, use owner.assertOn", { cause });
+/** @typedef {{lease: Lease, steps?: JobSteps, own?: Set<Transaction>}} Owner */
+/**
+ * In the state `committing`, the COMMIT may have reached the database.
+ * @typedef {'open' | 'committing' | 'ended'} State
+ */
+/**
+ * How a failed transaction has ended.
+ * - `rolled-back`: the error itself tells the caller what to do.
+ * - `in-doubt`: the COMMIT got no answer.
+ * - `ended-early`: the work may have committed by itself, and the error would invite a repeat.
+ * @typedef {'rolled-back' | 'in-doubt' | 'ended-early'} Outcome
+ */
 
 class Transaction {
-  /** COMMIT may have reached the database. */
-  committing = false;
-  /** Null until it has asserted the key, and then undefined on SQLite. */
-  xid = /** @type {string | null | undefined} */ (null);
-  #lease; #transactions; #giveBack;
-  #over = false;
+  #state = /** @type {State} */ ('open');
+  /** The ID is null until the key is asserted, and then undefined on SQLite. */
+  #xid = /** @type {string | null | undefined} */ (null);
+  #owner; #lease; #giveBack;
 
-  /** Waits for a connection of the session. @param {Transactions} transactions */
-  static async borrow(transactions) {
-    const { lease } = transactions, [connection, giveBack] = await borrow(lease);
+  /** Waits for a connection of the session. @param {Owner} owner */
+  static async borrow(owner) {
+    const { lease } = owner, [connection, giveBack] = await borrow(lease);
     await lease.session.pool.verify(connection);
-    return new Transaction(transactions, connection, giveBack);
+    return new Transaction(owner, connection, giveBack);
   }
 
   /**
    * Commits one statement at READ COMMITTED. Like an append, it is no step of the owner's job.
-   * @param {Transactions['lease']} lease @param {Sql} sql @param {unknown[]} values
+   * @param {Lease} lease @param {Sql} sql @param {unknown[]} values
    * @param {unknown[]} answers gets the result, even if the commit then fails
    */
   static async single(lease, sql, values, answers = []) {
-    const transaction = await Transaction.borrow(new Transactions(lease));
+    const transaction = await Transaction.borrow({ lease });
     try {
       await transaction.beginAsserted(SQL.beginReadCommitted);
       answers.push((await transaction.call(sql, values)).rows[0][0]);
@@ -48,21 +56,28 @@ class Transaction {
     }
   }
 
-  /** @param {Transactions} transactions @param {Connection} connection */
-  constructor(transactions, connection, giveBack = () => {}) {
-    this.#lease = transactions.lease;
-    this.#transactions = transactions;
+  /** @param {Owner} owner @param {Connection} connection */
+  constructor(owner, connection, giveBack = () => {}) {
+    this.#owner = owner;
+    this.#lease = owner.lease;
     this.connection = connection;
-    this.loan = new Loan(connection);
+    this.watch = new EarlyEndWatch(connection);
     this.#giveBack = giveBack;
-    transactions.own.add(this);
-    transactions.steps?.attempt();
+    owner.own?.add(this);
+    owner.steps?.fail();  // the assertion takes this back
     this.#lease.signal.addEventListener('abort', this.#cut);
   }
 
+  get xid() { return this.#xid; }
+  get hasAsserted() { return this.#xid !== null; }
+  get #isCommitting() { return this.#state === 'committing'; }
+
+  /** @param {'open' | 'committing'} state */
+  #enter(state) { if (this.#state !== 'ended') this.#state = state; }
+
   /** At a loss, this frees the transaction's locks and ends a statement that hangs. */
   #cut = () => {
-    if (this.committing) return;
+    if (this.#isCommitting) return;
     const { group, session, heldUntil } = this.#lease;
     const limited = Math.min(session.maxStall ?? Infinity, heldUntil) < Infinity;
     if (group || limited) session.pool.interrupt(this.connection);
@@ -71,10 +86,10 @@ class Transaction {
   };
 
   #end() {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#state === 'ended') return;
+    this.#state = 'ended';
     this.#lease.signal.removeEventListener('abort', this.#cut);
-    this.#transactions.own.delete(this);
+    this.#owner.own?.delete(this);
     this.#giveBack();
   }
 
@@ -108,7 +123,7 @@ class Transaction {
   }
 
   async assert(call = this.call.bind(this)) {
-    this.xid = await this.#transactions.assert(asQuery(call));
+    this.#xid = await assertKey(this.#owner, asQuery(call));
     if (this.connection.sqlite) await this.run(SQL.savepoint);
   }
 
@@ -141,15 +156,18 @@ class Transaction {
     if (!pairing) return this.verify().then(() => this.commit());
     lease.limits.guard();
     // Statements that the application has not awaited come first, and a loss must still cut them.
-    const commits = () => this.committing = !lease.loss && !this.#over;
+    const commits = () => {
+      if (!lease.loss) this.#enter('committing');
+      return this.#isCommitting;
+    };
     try {
       const result = await pairing.commitAfter(SQL.requireXid, [this.xid], this.#commitLimits,
         commits);
-      if (this.committing) return this.#committed(result);
+      if (this.#isCommitting) return this.#committed(result);
     } catch (/** @type {any} */ error) {
       // Even a COMMIT that fails ends the transaction, so this one was skipped.
-      if (this.connection.inTransaction) this.committing = false;
-      if (this.committing) throw error;
+      if (this.connection.inTransaction) this.#enter('open');
+      if (this.#isCommitting) throw error;
       if (error.code === '22P02') throw endedEarly();
       if (error.code !== '25P02') throw lease.note(error);
     }
@@ -158,7 +176,7 @@ class Transaction {
 
   async commit() {
     this.#lease.limits.guard();
-    this.committing = Boolean(this.connection.db);
+    this.#enter(this.connection.db ? 'committing' : 'open');
     return this.#committed(await this.connection.run(SQL.commit, [], this.#commitLimits));
   }
 
@@ -173,7 +191,7 @@ class Transaction {
 
   async rollback() {
     // PostgreSQL has ended the transaction if its COMMIT failed.
-    const ended = this.#over || this.committing && !this.connection.sqlite;
+    const ended = this.#state === 'ended' || this.#isCommitting && !this.connection.sqlite;
     if (!ended) await this.connection.rollback();
     this.#end();
   }
@@ -182,23 +200,32 @@ class Transaction {
    * Whether a caller that outlasts this error would repeat what the work has committed itself.
    * @param {unknown} error
    */
-  invitesRepeat(error) { return this.loan.committed && (isOutage(error) || isDiskFull(error)); }
+  invitesRepeat(error) {
+    return this.watch.mayHaveCommitted
+      && (error instanceof ConnectionLost || isOutage(error) || isDiskFull(error));
+  }
+
+  /** @type {(error: unknown, failedIn: State) => Outcome} */
+  #outcomeOf(error, failedIn) {
+    if (this.invitesRepeat(error)) return 'ended-early';
+    if (failedIn === 'committing' && error instanceof ConnectionLost) return 'in-doubt';
+    return 'rolled-back';
+  }
 
   /** Rolls back, and returns what to throw for the error that ended the transaction. */
   async abort(/** @type {unknown} */ thrown) {
-    const error = this.connection.convert(thrown, this.#over);
-    // After a full disk, SQLite may have ended the transaction itself.
-    if (this.xid === undefined && !this.#over && !this.committing && isOutage(error)) {
-      this.loan.checkSavepoint();
+    const failedIn = this.#state, error = this.connection.convert(thrown, failedIn === 'ended');
+    // A full disk is left out here, because SQLite may then have ended the transaction itself.
+    if (this.#xid === undefined && failedIn === 'open' && isOutage(error)) {
+      this.watch.checkSavepoint();
     }
     await this.rollback();
-    if (!(error instanceof ConnectionLost)) {
-      return this.invitesRepeat(error) ? endedEarly(error) : this.#lease.noteIfMine(error);
+    const reason = error instanceof ConnectionLost ? await this.#lease.explain(error) : error;
+    switch (this.#outcomeOf(error, failedIn)) {
+      case 'rolled-back': return this.#lease.noteIfMine(reason);
+      case 'in-doubt': return inDoubt(reason);
+      case 'ended-early': return reason instanceof Refused ? inDoubt(reason) : endedEarly(error);
     }
-    const reason = await this.#lease.explain(error);
-    // A transient error would have the caller store the same again.
-    if (this.loan.committed) return reason instanceof Refused ? inDoubt(reason) : endedEarly(error);
-    return this.committing ? inDoubt(reason) : reason;
   }
 }
 

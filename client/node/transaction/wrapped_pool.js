@@ -5,7 +5,7 @@ const { Connection } = require('../connection/connection');
 const { ConnectionLost } = require('../errors');
 const { WRAPPED } = require('./of_application');
 const { Transaction } = require('./of_owner');
-/** @import { Transactions } from './of_application' */
+/** @import { Ownership } from './ownership' */
 
 /** A query's text without its leading comments. @type {(words: any[]) => string} */
 const textOf = ([query]) => String(query?.text ?? query).replace(/^(\s|--.*|\/\*[^]*?\*\/)+/, '');
@@ -32,7 +32,7 @@ const likePg = (query) => (/** @type {any[]} */ ...words) => {
 
 /** One client of the pool, from `connect` to `release`. */
 class Client {
-  #transactions; #lease; #connection;
+  #ownership; #lease; #connection;
   /** @type {Transaction | null} */
   #transaction = null;
   /** A text with several statements may have ended the transaction. */
@@ -40,10 +40,10 @@ class Client {
   /** Why the caller's transaction is gone, until the caller ends it too. @type {unknown} */
   #failure;
 
-  /** @param {Transactions} transactions @param {Connection} connection */
-  constructor(transactions, connection) {
-    this.#transactions = transactions;
-    this.#lease = transactions.lease;
+  /** @param {Ownership} ownership @param {Connection} connection */
+  constructor(ownership, connection) {
+    this.#ownership = ownership;
+    this.#lease = ownership.lease;
     this.#connection = connection;
   }
 
@@ -64,7 +64,7 @@ class Client {
     }
     if (failure && !begins) throw failure;
     if (!open) this.#lease.limits.guard();
-    const transaction = this.#transaction ??= new Transaction(this.#transactions, this.#connection);
+    const transaction = this.#transaction ??= new Transaction(this.#ownership, this.#connection);
     try {
       let result;
       if (!open) {
@@ -75,7 +75,7 @@ class Client {
       if (!commits) result = await this.#statement(transaction, words, text);
       if (open && !commits) return result;
       // Without a step, an empty transaction would count as a failure of the job.
-      if (this.#transactions.steps && transaction.xid === null) await transaction.assert();
+      if (this.#ownership.steps && !transaction.hasAsserted) await transaction.assert();
       if (this.#doubtful) await transaction.verify();
       const committed = await transaction.commit();
       this.#transaction = null;
@@ -95,14 +95,14 @@ class Client {
   async #statement(transaction, words, text) {
     this.#lease.limits.guard();
     // The isolation level must be set before the first query.
-    if (transaction.xid === null && !/^set\s+transaction\b[^;]*;?\s*$/i.test(text)) {
+    if (!transaction.hasAsserted && !/^set\s+transaction\b[^;]*;?\s*$/i.test(text)) {
       await transaction.assert();
       this.#lease.stallWatch.note();
     }
     if (this.#doubtful) await transaction.verify();
     if (!this.#connection.db) throw new ConnectionLost('the connection broke');
     this.#doubtful = /;\s*\S/.test(text);
-    transaction.loan.note(text);
+    transaction.watch.note(text);
     const result = await this.#connection.db.query(...words);
     this.#doubtful = Array.isArray(result);
     return result;
@@ -115,9 +115,9 @@ class Client {
   }
 }
 
-/** @param {Transactions} transactions @param {any} pool */
-function wrap(transactions, pool) {
-  const { lease } = transactions, { deadline, logger } = lease.session;
+/** @param {Ownership} ownership @param {any} pool */
+function wrap(ownership, pool) {
+  const { lease } = ownership, { deadline, logger } = lease.session;
   if (lease.session.sqlite || typeof pool?.connect !== 'function' || !('totalCount' in pool)) {
     throw new TypeError('wrap needs a pg.Pool, and an owner on PostgreSQL');
   }
@@ -127,11 +127,11 @@ function wrap(transactions, pool) {
     const connection = new Connection(() => pool.connect(), deadline, logger);
     // The pool may be full, so only the key's loss ends this wait.
     await unlessAborted(connection.open(Infinity), lease.signal).catch((error) => {
-      transactions.steps?.attempt();
+      ownership.steps?.fail();
       connection.close();
       throw error;
     });
-    const client = new Client(transactions, connection), { queue } = connection;
+    const client = new Client(ownership, connection), { queue } = connection;
     let released = false;
     return overlay(connection.db, {
       [WRAPPED]: true,

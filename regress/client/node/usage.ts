@@ -13,7 +13,7 @@ import hash = require('../../../client/node/fleet/hash');
 import leader = require('../../../client/node/lead');
 import owner = require('../../../client/node/owner');
 import session = require('../../../client/node/session');
-import prisma = require('../../../client/node/transaction/hook_prisma');
+import prisma = require('../../../client/node/hook/adapter_prisma');
 
 export const api: typeof import('../../../client/node') =
   { ...current, ...errors, ...extension, ...follow, ...hash, ...leader, ...owner, ...prisma,

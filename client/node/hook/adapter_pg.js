@@ -1,14 +1,15 @@
 'use strict';
-// The hook for node-postgres. docs/internals/hooks.md lists what it replaces.
+// Hooks the pools and clients of node-postgres. docs/internals/hooks.md lists what it replaces.
 const { taken } = require('../connection/connection');
+const { replaceMethod } = require('../connection/replace_method');
 const { bound, outside } = require('../current');
 const { Refused, SetupError } = require('../errors');
-const { Block, currentBlocks } = require('./block');
-const { Guard } = require('./guard');
-const { GuardedCall, afterBreak } = require('./guarded_call');
-const { clientForProbe, requireExtension } = require('./hook_prisma');
-const { WRAPPED } = require('./of_application');
-const { inCallersContext, queryFor } = require('./pg_query');
+const { WRAPPED } = require('../transaction/of_application');
+const { inCallersContext, queryFor } = require('./adapter_pg_query');
+const { clientForProbe, requireExtension } = require('./adapter_prisma');
+const { HookedCall, afterBreak } = require('./assert_statement');
+const { HookedConnection } = require('./connection_state');
+const { Block, currentBlocks } = require('./current_block');
 
 /** @typedef {{requireOwner?: boolean, pool?: any}} Settings */
 
@@ -22,16 +23,6 @@ const pools = new WeakMap();
 const ignore = () => {};
 
 /**
- * Replaces a method of one object, and returns the original. A tracer may patch the class later.
- * @type {(object: any, name: string, method: Function) => (...words: any[]) => any}
- */
-function replace(object, name, method) {
-  const own = Object.hasOwn(object, name) && object[name];
-  Object.defineProperty(object, name, { value: method, configurable: true, writable: true });
-  return (...words) => (own || Object.getPrototypeOf(object)[name]).apply(object, words);
-}
-
-/**
  * Makes the ends of those blocks wait until the result is called.
  * @param {Block[]} blocks @param {number} at when the application asked, by `Block.clock`
  */
@@ -43,23 +34,24 @@ function track(blocks, at = Block.clock) {
 }
 
 class HookedClient {
-  #guard; #emit;
-  /** While a checkout's callback runs, as that of `pool.query` does, when it was asked for. */
+  #connection; #emit;
+  /** When the checkout was asked for, while its callback runs, as that of `pool.query` does. */
   #askedAt = Infinity;
 
   /** @param {any} client @param {Settings} settings */
   constructor(client, settings) {
     this.settings = settings;
-    this.#guard = new Guard(client, replace(client, 'query', this.#query.bind(this)));
-    this.#emit = replace(client, 'emit', this.#onEvent.bind(this));
-    const connect = replace(client, 'connect', (/** @type {unknown[]} */ ...words) => {
+    this.#connection = new HookedConnection(client,
+      replaceMethod(client, 'query', this.#query.bind(this)));
+    this.#emit = replaceMethod(client, 'emit', this.#onEvent.bind(this));
+    const connect = replaceMethod(client, 'connect', (/** @type {unknown[]} */ ...words) => {
       const callbacks = words.map(bound);
       return outside(() => connect(...callbacks));
     });
-    const end = replace(client, 'end', (/** @type {unknown} */ given) => {
-      const callback = bound(given), { queue } = this.#guard;
+    const end = replaceMethod(client, 'end', (/** @type {unknown} */ given) => {
+      const callback = bound(given), { queue } = this.#connection;
       if (!client.pipeline || queue.idle) return end(callback);
-      const ended = queue.run(() => this.#guard.settle()).then(() => end(callback));
+      const ended = queue.run(() => this.#connection.settle()).then(() => end(callback));
       return callback ? undefined : ended;
     });
     client[WRAPPED] = true;
@@ -68,20 +60,21 @@ class HookedClient {
 
   /** @param {any[]} given */
   #query(...given) {
-    const guard = this.#guard, { client } = guard, { pool, requireOwner } = this.settings;
+    const connection = this.#connection, { client } = connection;
+    const { pool, requireOwner } = this.settings;
     const words = inCallersContext(given);
     const { blocks, unfenced } = taken.has(client) ? { blocks: [], unfenced: true }
       : currentBlocks();
-    if (!unfenced || blocks.length > 0) blocks.unshift(...guard.lentTo ?? []);
+    if (!unfenced || blocks.length > 0) blocks.unshift(...connection.lentTo ?? []);
     const isOfPlainPool = client.release && !pool;
-    const isNeeded = blocks.length > 0 || guard.hasOwnedTransaction || !guard.queue.idle
-      || guard.brokeUnderOwner || requireOwner && !unfenced;
+    const isNeeded = blocks.length > 0 || connection.hasOwnedTransaction || !connection.queue.idle
+      || connection.brokeUnderOwner || requireOwner && !unfenced;
     if (isOfPlainPool && !taken.has(client)) throw new SetupError(OF_PLAIN_POOL);
-    if (!isNeeded || (words[0] ?? null) === null) return guard.query(...words);
+    if (!isNeeded || (words[0] ?? null) === null) return connection.query(...words);
 
-    const query = queryFor(guard, words), at = Math.min(this.#askedAt, Block.clock);
+    const query = queryFor(connection, words), at = Math.min(this.#askedAt, Block.clock);
     const done = track(blocks, at);
-    const call = new GuardedCall(guard, query,
+    const call = new HookedCall(connection, query,
       { blocks, unfenced, requireOwner, at, check: () => requireExtension(pool) });
     // pg's own timer starts only when the statement has had its turn.
     const timeout = words[0].query_timeout || client.connectionParameters?.query_timeout;
@@ -100,33 +93,31 @@ class HookedClient {
 
   /** @param {() => Promise<unknown>} work */
   async #enqueue(work) {
-    const guard = this.#guard;
-    await guard.queue.run(work);
-    process.nextTick(() => {  // after the answer, whose callback may send more
-      if (!guard.isBroken && guard.client.readyForQuery) guard.client.emit('drain');
+    const connection = this.#connection;
+    await connection.queue.run(work);
+    process.nextTick(() => {  // the answer comes first, because its callback may send more
+      if (!connection.isBroken && connection.client.readyForQuery) connection.client.emit('drain');
     });
   }
 
   /** @param {string} event @param {unknown[]} words */
   #onEvent(event, ...words) {
-    const guard = this.#guard, { pool } = this.settings;
-    const wasBroken = guard.isBroken, isBusy = !guard.queue.idle;
-    guard.hear(event);
-    if (guard.isBroken && !wasBroken && (isBusy || guard.hasOwnedTransaction)) {
-      const blocks = [...guard.assertions.values()].flatMap((one) => one.blocks);
-      guard.brokeUnderOwner = true;
-      const explained = this.#enqueue(() => afterBreak(guard)), { lentTo } = guard;
-      explained.then(track([...blocks, ...guard.begunIn]));
+    const connection = this.#connection, { pool } = this.settings;
+    const isBusy = !connection.queue.idle;
+    if (connection.hear(event)) {
+      const blocks = [...connection.transactions.values()].flatMap((one) => one.blocks);
+      const explained = this.#enqueue(() => afterBreak(connection)), { lentTo } = connection;
+      explained.then(track([...blocks, ...connection.begunIn]));
       if (event === 'error' && lentTo) {
         explained.then(() => process.nextTick(() => this.#tellBorrower(lentTo, blocks, words[0])));
       }
     }
     if (event === 'drain' && isBusy) return false;
     const emit = () => outside(() => this.#emit(event, ...words));
-    if (event !== 'error' || !guard.brokeUnderOwner) return emit();
+    if (event !== 'error' || !connection.brokeUnderOwner) return emit();
     // An eviction must not end the process. The borrower's statements report it as the loss, and
     // the pool discards the client at its release.
-    if (guard.lentTo || guard.client.listenerCount('error') === 0) return false;
+    if (connection.lentTo || connection.client.listenerCount('error') === 0) return false;
     pool?.on('error', ignore);
     try {
       return emit();
@@ -140,24 +131,26 @@ class HookedClient {
    * @param {Block[]} lentTo at the break @param {Block[]} asserted @param {unknown} error
    */
   #tellBorrower(lentTo, asserted, error) {
-    const guard = this.#guard, isLoss = [...lentTo, ...asserted].some(({ lease }) => lease.loss);
-    if (isLoss || guard.lentTo !== lentTo || guard.client.listenerCount('error') === 0) return;
+    const { client, lentTo: lentNow } = this.#connection;
+    const isLoss = [...lentTo, ...asserted].some(({ lease }) => lease.loss);
+    if (isLoss || lentNow !== lentTo || client.listenerCount('error') === 0) return;
     outside(() => this.#emit('error', error));
   }
 
   /** @param {Block[]} blocks @param {number} askedAt @param {() => void} borrow */
   lend(blocks, askedAt, borrow) {
-    const guard = this.#guard, { client } = guard, { release } = client;
+    const connection = this.#connection, { client } = connection, { release } = client;
     let isReleased = false;
     client.release = (/** @type {unknown} */ error) => {
       if (!isReleased) this.#takeBack();
       isReleased = true;
       // `pool.query` would discard a sound client after each refusal.
       if (error instanceof Refused) error = undefined;
-      if (guard.isCut || guard.isOverdue) error ||= true;
+      if (!connection.isSound) error ||= true;
       return outside(() => release(error));  // the pool may open a socket for the next caller
     };
-    [guard.lentTo, this.#askedAt] = [blocks, askedAt];
+    connection.lend(blocks);
+    this.#askedAt = askedAt;
     try {
       borrow();
     } finally {
@@ -165,17 +158,17 @@ class HookedClient {
     }
   }
 
-  /** The next borrower's statements wait behind this rollback. */
+  /** Rolls back an owner's open transaction. The next borrower's statements wait behind that. */
   #takeBack() {
-    const guard = this.#guard;
-    guard.lentTo = null;
-    if (guard.queue.idle && !guard.hasOwnedTransaction) return;
-    const rollback = new GuardedCall(guard, queryFor(guard, ['ROLLBACK', ignore]),
+    const connection = this.#connection;
+    connection.takeBack();
+    if (connection.queue.idle && !connection.hasOwnedTransaction) return;
+    const rollback = new HookedCall(connection, queryFor(connection, ['ROLLBACK', ignore]),
       { blocks: [], unfenced: true, at: Block.clock });
     this.#enqueue(async () => {
-      if (guard.hasOwnedTransaction) await rollback.run();
-      guard.leaveBlocks();  // the pool may be closing the client instead
-    }).then(track(guard.begunIn));
+      if (connection.hasOwnedTransaction) await rollback.run();
+      connection.leaveBlocks();  // the pool may be closing the client instead
+    }).then(track(connection.begunIn));
   }
 }
 
@@ -221,7 +214,7 @@ function hookPool(pool, { requireOwner }) {
     const lend = bound((/** @type {unknown} */ error, /** @type {any} */ client) => {
       done();
       if (error) {
-        for (const { transactions } of blocks) transactions.steps?.attempt();
+        for (const { ownership } of blocks) ownership.steps?.fail();
         return borrower(error, undefined, ignore);
       }
       const hooked = adopt(client);
@@ -231,13 +224,16 @@ function hookPool(pool, { requireOwner }) {
     outside(() => connect(lend));
   }
 
-  const connect = replace(pool, 'connect', (/** @type {any} */ callback) => callback
+  const connect = replaceMethod(pool, 'connect', (/** @type {any} */ callback) => callback
     ? checkOut(callback) : new pool.Promise((/** @type {Function[]} */ ...[resolve, reject]) =>
       checkOut((error, client) => error ? reject(error) : resolve(client))));
   return pool;
 }
 
-/** A copy, whose pools and clients are hooked. @param {any} pg @param {Settings} settings */
+/**
+ * Returns a copy of the module, whose pools and clients are hooked.
+ * @param {any} pg @param {Settings} settings
+ */
 function hookModule(pg, settings) {
   requireSupport(pg.Client);
   class Client extends pg.Client {

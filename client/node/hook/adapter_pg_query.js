@@ -1,6 +1,7 @@
 'use strict';
 // One call of a client's `query` in any of pg's forms, whose sending and answer the hook can delay.
 const { bound, enclosing } = require('../current');
+/** @import { HookedConnection } from './connection_state' */
 
 const HANDLERS = ['handleRowDescription', 'handleDataRow', 'handlePortalSuspended', 'handleError',
   'handleEmptyQuery', 'handleCommandComplete', 'handleReadyForQuery', 'handleCopyInResponse',
@@ -11,7 +12,10 @@ const HANDLERS = ['handleRowDescription', 'handleDataRow', 'handlePortalSuspende
  */
 const calls = new WeakMap();
 
-/** Its listeners and callbacks would otherwise run in the socket's context. @param {any} query */
+/**
+ * Makes a submittable's listeners and callbacks run in its caller's context, not in the socket's.
+ * @param {any} query
+ */
 function bindSubmittable(query) {
   for (const name of calls.has(query) ? [] : HANDLERS) {
     const method = query[name];
@@ -32,7 +36,7 @@ function bindSubmittable(query) {
   calls.set(query, { run: bound((/** @type {() => any} */ work) => work()), instead: {} });
 }
 
-/** The same arguments, whose callbacks run in the caller's context. @param {any[]} words */
+/** Binds the callbacks among the arguments to the caller's context. @param {any[]} words */
 function inCallersContext([config, ...rest]) {
   if (typeof config?.submit === 'function') bindSubmittable(config);
   else if (config?.callback && typeof rest[0] !== 'function') rest[1] ||= config.callback;
@@ -44,16 +48,16 @@ const copyArrays = (value) => Array.isArray(value) ? value.map(copyArrays) : val
 
 /** A text or a config, with a callback or a promise. */
 class PlainQuery {
-  /** It would report its success before the hook's COMMIT. */
+  /** Whether the query answers by itself, and so reports its success before the hook's COMMIT. */
   streams = false;
-  /** It needs neither sending nor an answer any more. */
+  /** Whether the query needs neither sending nor an answer any more. */
   isOver = false;
   /** What `query` returns. @type {unknown} */
   returned;
 
-  /** @param {import('./guard').Guard} guard @param {any[]} words */
-  constructor(guard, [config, values, callback]) {
-    this.guard = guard;
+  /** @param {HookedConnection} connection @param {any[]} words */
+  constructor(connection, [config, values, callback]) {
+    this.connection = connection;
     // An idle client reads its arguments at the call, so the application may then change them.
     this.config = typeof config === 'string' || config.submit ? config : { ...config,
       text: config.text, values: copyArrays(config.values), name: config.name,
@@ -81,7 +85,7 @@ class PlainQuery {
   send = () => new Promise((resolve, reject) => {
     /** @type {(error: unknown, result: unknown) => void} */
     const done = (error, result) => error ? reject(error) : resolve(result);
-    this.guard.query(this.config, ...this.values ? [this.values] : [], done);
+    this.connection.query(this.config, ...this.values ? [this.values] : [], done);
   });
 
   /** An error of the callback is uncaught, as in pg. @type {(error: any, result?: any) => void} */
@@ -101,12 +105,12 @@ class PlainQuery {
 class EventedQuery extends PlainQuery {
   send = () => new Promise((resolve, reject) => {
     this.intercept({ handleReadyForQuery: resolve, handleError: (_, error) => reject(error) });
-    this.guard.query(this.config);
+    this.connection.query(this.config);
   });
 
   /** @param {any} error */
   deliver(error) {
-    const { connection } = this.guard.client;
+    const { connection } = this.connection.client;
     this.intercept({});
     if (error) this.config.handleError(error, connection);
     else this.config.handleReadyForQuery(connection);
@@ -129,9 +133,9 @@ const closeUnless = (broken) => (own, callback) => {
 class StreamedQuery extends PlainQuery {
   streams = true;
 
-  /** @param {import('./guard').Guard} guard @param {any[]} words */
-  constructor(guard, words) {
-    super(guard, words);
+  /** @param {HookedConnection} connection @param {any[]} words */
+  constructor(connection, words) {
+    super(connection, words);
     this.text ??= this.config.cursor?.text;
     // A cursor forgets a close that precedes its sending, and would then stay open for ever.
     this.intercept({ close: (own, ...rest) => {
@@ -151,24 +155,24 @@ class StreamedQuery extends PlainQuery {
     }
     this.isOver = true;
     this.intercept({ close, handleError: (own, error, via) => own(explain(failure = error), via) });
-    this.guard.query(this.config);
-    await this.guard.settle();
+    this.connection.query(this.config);
+    await this.connection.settle();
     await new Promise(process.nextTick);  // pg reports a broken connection only then
-    if (this.guard.isBroken) onBreak();
+    if (this.connection.isBroken) onBreak();
     if (failure) throw failure;
   };
 
   /** @param {any} error */
   deliver(error) {
-    if (error) this.config.handleError(error, this.guard.client.connection);
+    if (error) this.config.handleError(error, this.connection.client.connection);
   }
 }
 
-/** @type {(guard: import('./guard').Guard, words: any[]) => PlainQuery} */
-function queryFor(guard, words) {
-  if (typeof words[0].submit !== 'function') return new PlainQuery(guard, words);
+/** @type {(connection: HookedConnection, words: any[]) => PlainQuery} */
+function queryFor(connection, words) {
+  if (typeof words[0].submit !== 'function') return new PlainQuery(connection, words);
   const isPlain = typeof words[0].requiresPreparation === 'function';
-  return new (isPlain ? EventedQuery : StreamedQuery)(guard, words);
+  return new (isPlain ? EventedQuery : StreamedQuery)(connection, words);
 }
 
 module.exports = { PlainQuery, inCallersContext, queryFor };

@@ -1,12 +1,11 @@
 'use strict';
 // A block: the work in which an owner is current.
 const { pause } = require('../clock');
-const { SQL } = require('../connection/statements');
 const { enclosing } = require('../current');
 const { Refused, escape } = require('../errors');
 const { inside } = require('../lease/scope');
-const { RELEASE_DEADLINE } = require('../timing');
 /** @import { FenceError } from '../errors' */
+/** @import { Ownership } from '../transaction/ownership' */
 
 /** Knex writes its SQL into an error, so each caller gets its own. @param {FenceError} loss */
 const refusalFor = (loss) => new Refused(loss.message, loss);
@@ -15,19 +14,25 @@ class Block {
   /** How many blocks have ended. It tells whether a call was made before the end of one. */
   static clock = 0;
   endedAt = Infinity;
-  /** The first that a hooked client has thrown in it. @type {Refused | undefined} */
-  refusal;
+  /** The hooked connections whose open transaction began in this block. @type {Set<object>} */
+  begun = new Set();
+  /** @type {Refused | undefined} */
+  #refusal;
   /** The calls and checkouts on hooked clients that are under way. @type {Set<Promise<unknown>>} */
   #calls = new Set();
-  /** The clients whose open transaction began in it. @type {Set<import('./guard').Guard>} */
-  begun = new Set();
 
-  /** @param {import('./of_application').Transactions} transactions @param {any} owner */
-  constructor(transactions, owner) {
-    this.transactions = transactions;
-    this.lease = transactions.lease;
+  /** @param {Ownership} ownership @param {any} owner what the work gets */
+  constructor(ownership, owner) {
+    this.ownership = ownership;
+    this.lease = ownership.lease;
     this.owner = owner;
   }
+
+  /** The first refusal by a hooked client. The block throws it even if its work has caught it. */
+  get refusal() { return this.#refusal; }
+
+  /** @param {Refused} refusal */
+  noteRefusal(refusal) { this.#refusal ??= refusal; }
 
   /** An ended block goes on refusing its tasks, until they own its key anew. @param {any} other */
   replaces(other) {
@@ -35,7 +40,7 @@ class Block {
       && other.lease.namespace === this.lease.namespace;
   }
 
-  /** Why a call that was made at that time is refused, if it is. */
+  /** Gives the refusal for a call that was made at that time, or null if it may go on. */
   objection(at = Block.clock) {
     const { lease } = this, { loss } = lease;
     if (at < this.endedAt || lease.state === 'lost') return loss && refusalFor(loss);
@@ -43,7 +48,7 @@ class Block {
       + ' it in unfenced()');
   }
 
-  /** The block's end waits for it. @param {Promise<unknown>} call never rejects */
+  /** Makes the block's end wait for a call. @param {Promise<unknown>} call never rejects */
   track(call) {
     this.#calls.add(call);
     call.then(() => this.#calls.delete(call));
@@ -56,15 +61,15 @@ class Block {
       result = await inside(this, work, this.owner);
     } catch (error) {
       await this.#end();
-      throw this.refusal ? await this.#explain(this.refusal, error) : error;
+      throw this.#refusal ? await this.#explain(this.#refusal, error) : error;
     }
     await this.#end();
-    if (this.refusal) throw await this.#explain(this.refusal);
+    if (this.#refusal) throw await this.#explain(this.#refusal);
     return result;
   }
 
   async #end() {
-    const { lease, transactions } = this;
+    const { lease, ownership } = this;
     this.endedAt = ++Block.clock;
     if (this.#calls.size > 0) {
       const ended = new AbortController();
@@ -75,23 +80,18 @@ class Block {
     if (this.#calls.size === 0 && this.begun.size === 0) return;
     lease.session.logger.warn('left-open', `ended the block of ${lease}, which has not awaited a`
       + ' statement or transaction that is still open', { subject: lease });
-    transactions.steps?.attempt();
-    for (const one of transactions.hooked) {
-      if (this.begun.has(one.guard) || one.isAutocommit && one.blocks.includes(this)) {
-        await one.abandon(this.objection());
-      }
+    ownership.steps?.fail();
+    for (const one of ownership.hooked) {
+      if (one.belongsTo(this)) await one.abandon(this.objection());
     }
   }
 
   /**
-   * A paused owner learns of its loss from the clock, which does not say who followed.
+   * Names the key's next owner, because a paused owner learns of its loss only from the clock.
    * @param {Refused} refusal @param {unknown} [thrown] by the work
    */
   async #explain(refusal, thrown) {
-    const { lease, transactions } = this, me = lease.me.slice(0, 3);
-    const successor = lease.state === 'lost' && await (transactions.successor ??=
-      lease.session.call(SQL.successor, [...me, ...me], { deadline: RELEASE_DEADLINE })
-        .then(({ rows }) => rows[0], () => undefined));
+    const { lease } = this, successor = lease.state === 'lost' && await this.ownership.successor();
     const more = !successor ? ''
       : `; ${lease} went to ${escape(successor[0] ?? 'another owner')} at epoch ${successor[1]}`;
     const cause = thrown instanceof Refused ? refusal.cause : thrown;
@@ -100,7 +100,7 @@ class Block {
   }
 }
 
-/** The blocks inside the innermost `unfenced`, and whether there is one. */
+/** Gives the blocks inside the innermost `unfenced`, and whether the caller is in an `unfenced`. */
 function currentBlocks() {
   /** @type {Block[]} */
   let blocks = [], unfenced = false;

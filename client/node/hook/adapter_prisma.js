@@ -5,7 +5,7 @@ const { EventEmitter } = require('node:events');
 const { setImmediate } = require('node:timers');
 const { enclosing, storage } = require('../current');
 const { SetupError } = require('../errors');
-const { currentBlocks } = require('./block');
+const { currentBlocks } = require('./current_block');
 
 const USAGE = 'new PrismaClient({ adapter: new PrismaPg(followOwner(new pg.Pool())) })'
   + '.$extends(prismaExtension)';
@@ -79,7 +79,7 @@ function extend(client, probed) {
       },
     },
     client: {
-      // One that ran after ours could delay a call into another owner's turn.
+      // A later extension goes before this one, or it could delay a call into another owner's turn.
       $extends: (/** @type {unknown} */ later) => typeof later === 'function' ? later(extended)
         : extend(client.$extends(later), probed),
     },
@@ -94,7 +94,7 @@ function prismaExtension(client) {
   return extend(client, {});
 }
 
-/** Prisma's adapter shows only in its listener, of whose source a minifier keeps these words. */
+/** Only its listener on the pool reveals Prisma's adapter. A minifier keeps these words of it. */
 const LISTENER = /Error from idle pool client[^]*onPoolError/;
 
 /** @param {EventEmitter} [pool] */

@@ -3,11 +3,11 @@
 const check = require('../arguments');
 const { SQL } = require('../connection/statements');
 const { ConnectionLost, UnknownOutcome, inDoubt } = require('../errors');
-const { Transaction } = require('./of_owner');
+const { Transaction } = require('../transaction/of_owner');
 /** @import { Sql } from '../connection/statements' */
 /** @import { Lease } from '../lease/states' */
+/** @import { Via } from '../transaction/ownership' */
 
-/** @typedef {Lease | Transaction} Via the transaction that the caller is in, if there is one */
 /** @typedef {(via: Via) => Promise<any>} Call for the owner to make in its turn */
 
 /** @type {(lease: Lease, name: unknown) => Call} */
@@ -15,7 +15,7 @@ function get(lease, name) {
   const values = [lease.namespace, lease.key, check.shortText('name', name)];
   return async (via) => {
     const { rows: [[value]] } = await via.call(SQL.get, values);
-    await via.call(SQL.check, lease.me);  // afterwards, so the value is not a successor's
+    await via.call(SQL.check, lease.me);  // it follows, so the value is not a successor's
     return typeof value === 'string' ? Buffer.from(value, 'base64') : value;
   };
 }
@@ -31,9 +31,9 @@ function put(lease, name, value) {
 }
 
 /**
- * Gives the answer of each attempt. On PostgreSQL it is not in autocommit, where a call that is
- * stuck in the network could undo a later one. A stuck COMMIT cannot, because the later change
- * waits for its transaction.
+ * Makes a change, and gives the answer of each attempt. On PostgreSQL it uses a transaction,
+ * because in autocommit a call that is stuck in the network could undo a later one. A stuck COMMIT
+ * cannot, because the later change waits for its transaction.
  * @param {Lease} lease @param {Via} via @param {Sql} sql @param {unknown[]} values
  */
 async function change(lease, via, sql, values) {

@@ -5,25 +5,25 @@ const { now } = require('../clock');
 const { SQL } = require('../connection/statements');
 const { ConnectionLost, FenceError, UnknownOutcome, inDoubt } = require('../errors');
 const { change } = require('./values');
-/** @import { Via } from './values' */
+/** @import { Ownership, Via } from '../transaction/ownership' */
 
 class KeyLog {
-  #owner; #lease;
+  #ownership; #lease;
   /** An idx that is surely stored. An append in a transaction may be undone with its savepoint. */
   #stored;
 
-  /** @param {import('./owner_calls').OwnerCalls} owner */
-  constructor(owner) {
-    this.#owner = owner;
-    this.#lease = owner.lease;
+  /** @param {Ownership} ownership */
+  constructor(ownership) {
+    this.#ownership = ownership;
+    this.#lease = ownership.lease;
     /** The log's last idx, or null if it must be read again. @type {bigint | null} */
-    this.last = this.#stored = owner.lease.lastIdx;
+    this.last = this.#stored = ownership.lease.lastIdx;
   }
 
   /** @param {bigint | number} fromIdx */
   async *read(fromIdx) {
     for (let from = BigInt(fromIdx); from < 2n ** 63n;) {
-      const rows = await this.#owner.turn((via) => this.#page(via, from));
+      const rows = await this.#ownership.turn((via) => this.#page(via, from));
       if (rows.length === 0) return;
       for (const [idx, epoch, payload] of rows) {
         if (payload === null) break;
@@ -53,7 +53,7 @@ class KeyLog {
     }
     const lease = this.#lease, { calls, renewal } = lease.session;
     // On SQLite, the promises of the general path would add a sixth to the cost.
-    if (calls.sqlite && this.#owner.queue.idle && calls.queue.idle && !lease.ended
+    if (calls.sqlite && this.#ownership.queue.idle && calls.queue.idle && !lease.ended
         && this.last !== null && now() < renewal.wakeAt) {
       try {
         calls.runOnSqlite(SQL.append,
@@ -64,7 +64,7 @@ class KeyLog {
         // The general path repeats the call, and waits or reports the error.
       }
     }
-    return this.#owner.turn(async (via) => {
+    return this.#ownership.turn(async (via) => {
       const idx = await this.#append(via, bytes);
       lease.stallWatch.note();
       return idx;
@@ -101,7 +101,7 @@ class KeyLog {
     const lease = this.#lease, idx = check.integer('throughIdx', throughIdx);
     if (idx < 0n) throw new RangeError(`throughIdx must be at least 0, not ${idx}`);
     const values = [...lease.me, idx];
-    const counts = await this.#owner.turn((via) => change(lease, via, SQL.trim, values));
+    const counts = await this.#ownership.turn((via) => change(lease, via, SQL.trim, values));
     return Math.max(...counts.map(Number));  // a repeat finds nothing if the first one was stored
   }
 

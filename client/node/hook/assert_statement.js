@@ -1,0 +1,288 @@
+'use strict';
+// What happens around one statement of the application on a hooked client: the hook first asserts
+// the current owners' keys, and then sends the statement.
+const { SQL } = require('../connection/statements');
+const { isBreak } = require('../connection/transient_errors');
+const { FenceError, Refused, inDoubt, refusalIn } = require('../errors');
+const { classify } = require('../transaction/control');
+const { refusalFor } = require('./current_block');
+const { HookedTransaction } = require('./transaction_state');
+/** @import { PlainQuery } from './adapter_pg_query' */
+/** @import { HookedConnection } from './connection_state' */
+/** @import { Block } from './current_block' */
+
+const MIXED = 'send BEGIN, COMMIT, ROLLBACK and savepoints as statements of their own';
+const IGNORED = 'the transaction was rolled back after an ignored error';
+const NO_OWNER = 'no owner is current, and followOwner was given requireOwner; run the statement'
+  + ' in a block, in owner.use() or in unfenced()';
+const NEEDS_UNFENCED = 'while an owner is current, each statement runs in a transaction; run this'
+  + ' one in unfenced()';
+const NEEDS_TRANSACTION = 'while an owner is current, a cursor or stream can write only inside a'
+  + ' transaction';
+const rolledBack = () => ({ command: 'ROLLBACK', rowCount: null, rows: [], fields: [] });
+
+/**
+ * @typedef {object} Caller
+ * @property {Block[]} blocks were current at the call, or at the client's checkout
+ * @property {boolean} unfenced @property {number} at the time of the call, by `Block.clock`
+ * @property {boolean} [requireOwner]
+ * @property {() => void} [check] throws if the pool is not set up for owners
+ */
+
+class HookedCall {
+  #connection; #query; #caller; #kind; #savepoint;
+  /** @type {Block[]} */
+  #blocks = [];
+  /** The owners' parts that end with this call. @type {HookedTransaction[]} */
+  #ending = [];
+  /** The hook begins and commits a transaction for this statement alone. */
+  #isAutocommit = false;
+  #sendsCommit = false;
+  /** The hook calls this when the statement has had its turn. */
+  onSend = () => {};
+
+  /** @param {HookedConnection} connection @param {PlainQuery} query @param {Caller} caller */
+  constructor(connection, query, caller) {
+    this.#connection = connection;
+    this.#query = query;
+    this.#caller = caller;
+    ({ kind: this.#kind, savepoint: this.#savepoint } = classify(query.text));
+  }
+
+  get #transactions() { return [...this.#connection.transactions.values()]; }
+
+  get #unasserted() {
+    return [...new Set(this.#blocks.map(({ ownership }) => ownership))]
+      .filter((one) => !this.#connection.transactions.has(one));
+  }
+
+  /** Answers the query, and never rejects. The caller must have the connection's turn. */
+  async run() {
+    const connection = this.#connection, query = this.#query, { blocks, unfenced } = this.#caller;
+    await connection.settle();
+    if (query.isOver && this.#kind !== 'rollback') return;
+    // A client that has failed to connect would accept the statement, and never answer.
+    if (!connection.client.getTransactionStatus()) {
+      for (const { ownership } of blocks) ownership.steps?.fail();
+      return query.answer(new Error('Connection terminated'));
+    }
+    const begunIn = unfenced && blocks.length === 0 ? [] : connection.begunIn;
+    const all = [...new Set([...begunIn, ...blocks])];
+    this.#blocks = all.filter((block) => !all.some((other) => other.replaces(block)));
+    const isOwned = all.length > 0 || connection.hasOwnedTransaction;
+    const wasIdle = connection.status === 'I', unwatch = this.#cutAtLoss();
+    let error, result;
+    try {
+      await this.#before(isOwned);
+      this.onSend();
+      if (!query.isOver || this.#kind === 'rollback') {
+        result = await query.send((thrown) => this.#explainAtOnce(thrown));
+      }
+      await this.#after();
+    } catch (thrown) {
+      error = await this.#afterError(thrown);
+      // The library would report this error instead of the one that made it roll back.
+      const hasBroken = isOwned && connection.isBroken || connection.brokeUnderOwner;
+      if (hasBroken && this.#kind === 'rollback') [error, result] = [null, rolledBack()];
+    }
+    unwatch();
+    connection.afterCall(isOwned, wasIdle && !this.#isAutocommit ? this.#blocks : null);
+    for (const one of connection.status === 'I' ? this.#transactions : this.#ending) {
+      // A statement such as PREPARE TRANSACTION ends a transaction without a commit.
+      if (!this.#ending.includes(one)) await one.beforeRollback();
+      await one.end();
+    }
+    query.answer(error, result);
+  }
+
+  /**
+   * Cancels the statement if a key is lost, but never a COMMIT, whose outcome would be unknown.
+   * Returns a function that ends the watch.
+   */
+  #cutAtLoss() {
+    const watches = this.#blocks.map(({ lease, ownership }) => {
+      const cut = () => {
+        const isHarmless = ownership.isOutlasted
+          || this.#isAutocommit && this.#query.streams && lease.state !== 'lost';
+        const isRunning = !this.#connection.client.readyForQuery && !this.#sendsCommit;
+        if (isRunning && !isHarmless) this.#connection.cut();
+      };
+      lease.signal.addEventListener('abort', cut);
+      return () => lease.signal.removeEventListener('abort', cut);
+    });
+    return () => watches.forEach((unwatch) => unwatch());
+  }
+
+  /** @param {boolean} isOwned */
+  async #before(isOwned) {
+    const kind = this.#kind, { requireOwner, unfenced } = this.#caller;
+    const mayWrite = kind === 'statement' || kind === 'mixed';
+    if (requireOwner && mayWrite && !unfenced && !this.#blocks.length) throw new Refused(NO_OWNER);
+    if (!isOwned) return;
+    if (kind === 'mixed') throw new FenceError(MIXED);
+    // Each of these can make a read-only transaction writable again.
+    if (kind === 'setting' || kind === 'release' || kind === 'rollback_to') {
+      for (const one of this.#transactions) if (one.isReadOnly) await one.end();
+    }
+    if (kind === 'commit') await this.#beforeCommit();
+    else if (kind === 'rollback') await this.#beforeRollback(this.#transactions);
+    else if (kind === 'rollback_to') {
+      const undone = this.#transactions.filter((one) => !one.returnTo(this.#savepoint));
+      await this.#beforeRollback(undone);
+    } else if (kind !== 'begin' && kind !== 'setting' && kind !== 'release') {
+      await this.#beforeStatement();
+    }
+  }
+
+  /** @param {(Block | HookedTransaction)[]} parties */
+  #require(parties) {
+    for (const one of parties) {
+      const refusal = one.objection(this.#caller.at);
+      if (refusal) throw refusal;
+    }
+  }
+
+  async #beforeStatement() {
+    const kind = this.#kind, isIdle = this.#connection.status === 'I';
+    if (isIdle && (kind === 'role' || kind === 'savepoint')) return;
+    this.#require(this.#blocks);
+    this.#caller.check?.();
+    if (kind === 'lock') return;
+    this.#isAutocommit = isIdle;
+    await this.#assertOwners();
+    this.#require(this.#blocks);  // nothing would cancel the statement of a key lost meanwhile
+    if (kind === 'statement') for (const one of this.#transactions) one.beforeStatement();
+  }
+
+  async #assertOwners() {
+    const connection = this.#connection;
+    const begin = this.#query.streams ? SQL.beginReadOnly : SQL.begin;
+    for (const ownership of this.#unasserted) {
+      const part = new HookedTransaction(connection, ownership, this.#blocks, this.#isAutocommit);
+      await part.assert(connection.status === 'I' ? begin : undefined).catch(async (error) => {
+        await part.end();
+        throw error;
+      });
+    }
+  }
+
+  async #beforeCommit() {
+    const connection = this.#connection;
+    if (connection.status === 'I') return;
+    this.#require([...this.#transactions,
+      ...this.#blocks.filter((block) => !connection.transactions.has(block.ownership))]);
+    if (connection.status === 'E') throw new FenceError(IGNORED);  // pg would report a success
+    await this.#assertOwners();
+    for (const one of this.#ending = this.#transactions) await one.beforeCommit();
+    this.#sendsCommit = !connection.isBroken;
+  }
+
+  /** @param {HookedTransaction[]} ending */
+  async #beforeRollback(ending) {
+    for (const one of this.#ending = ending) await one.beforeRollback();
+  }
+
+  async #after() {
+    const connection = this.#connection;
+    if (this.#query.isOver && !this.#query.streams && this.#kind !== 'rollback') {
+      throw new FenceError('the caller has been told of a timeout');
+    }
+    if (this.#isAutocommit) await this.#beforeCommit();
+    if (this.#isAutocommit && connection.status !== 'I') await connection.send(SQL.commit);
+    if (this.#sendsCommit) for (const one of this.#ending) one.afterCommit();
+    for (const one of this.#transactions) {
+      if (this.#kind === 'savepoint') one.afterSavepoint(this.#savepoint);
+      if (this.#kind === 'release') one.afterRelease(this.#savepoint);
+    }
+  }
+
+  /** Returns what the application gets. @param {any} error */
+  async #afterError(error) {
+    const connection = this.#connection, kind = this.#kind;
+    // After query_timeout the statement runs on, and the caller does not wait for its rollback.
+    if (!(error instanceof FenceError || error?.severity || isBreak(error))) {
+      this.#query.answer(error);
+      if (this.#blocks.length > 0 && error?.message === 'Query read timeout') {
+        connection.noteOverdue();
+      }
+    }
+    await connection.settle();
+    if (kind !== 'rollback' && kind !== 'rollback_to') {
+      for (const { steps } of this.#unasserted) steps?.fail();
+    }
+    for (const one of this.#transactions) one.afterError(error);
+    if (this.#isAutocommit || kind === 'commit') {
+      await this.#beforeRollback(this.#transactions);
+      if (connection.status !== 'I') {
+        await connection.send(SQL.rollback).catch(() => connection.cut());
+      }
+    }
+    const loss = connection.isBroken && !(error instanceof FenceError)
+      && await lossOf([...this.#blocks, ...this.#transactions.filter((one) => !one.isReadOnly)]);
+    const explained = loss ? this.#sendsCommit ? inDoubt(loss) : loss : this.#explainAtOnce(error);
+    if (!(explained instanceof Refused)) return explained;
+    remember(connection, this.#blocks, explained, this.#caller.at);
+    // MikroORM throws its own class, with a copy of the members. So the cause says what it was.
+    return Object.assign(new Refused(explained.message, { cause: explained }), explained);
+  }
+
+  /** Explains an error without asking the database. @param {any} error */
+  #explainAtOnce(error) {
+    const owners = [...this.#blocks, ...this.#transactions];
+    if (this.#isAutocommit && /^(25001|2D000)$/.test(error?.code)) error.hint ??= NEEDS_UNFENCED;
+    if (this.#isAutocommit && this.#query.streams && error?.code === '25006') {
+      error.hint ??= NEEDS_TRANSACTION;
+    }
+    if (owners.length === 0 || error instanceof FenceError) return error;
+    const refusal = refusalIn(error)
+      ?? (isBreak(error) && owners.find(({ lease }) => lease.state === 'lost')?.lease.loss);
+    for (const { lease } of owners) lease.noteIfMine(refusal);
+    return refusal instanceof Refused ? refusalFor(refusal) : refusal || error;
+  }
+}
+
+/**
+ * Asks whether a key is lost, because the usual cause of a broken connection is an eviction. Unlike
+ * a check, a renewal waits for the commit of the transaction that has evicted the owner.
+ * @param {(Block | HookedTransaction)[]} owners
+ */
+async function lossOf(owners) {
+  for (const { lease, isOutlasted } of new Set(owners.map((one) => one.ownership))) {
+    const values = [...lease.me, lease.granted ? 100 : 0];  // an opened key must get no lease
+    const loss = await (isOutlasted ? lease.session : lease).call(SQL.renew, values)
+      .catch((error) => error);
+    if (loss instanceof Refused) return refusalFor(loss);
+  }
+  return null;
+}
+
+/**
+ * Notes a refusal in the lost owner's block and in the blocks inside it. The enclosing blocks do
+ * not get it, because their work may handle it.
+ * @param {HookedConnection} connection @param {Block[]} blocks @param {Refused} refusal
+ * @param {number} [at]
+ */
+function remember(connection, blocks, refusal, at) {
+  const first = blocks.findIndex((block) => block.objection(at));
+  for (const block of first < 0 ? [] : blocks.slice(first)) {
+    const copy = Object.assign(refusalFor(refusal), { inDoubt: refusal.inDoubt });
+    if (block.lease.loss || !block.objection(at)) block.noteRefusal(copy);
+    connection.transactions.get(block.ownership)?.noteRefusal(copy);
+  }
+}
+
+/**
+ * Abandons the transaction of a broken client, because some libraries send no ROLLBACK on one.
+ * @param {HookedConnection} connection
+ */
+async function afterBreak(connection) {
+  const transactions = [...connection.transactions.values()].filter((one) => !one.isReadOnly);
+  const loss = await lossOf(transactions);
+  connection.leaveBlocks();
+  for (const one of transactions) {
+    if (loss) remember(connection, one.blocks, loss, 0);
+    await one.abandon(loss);
+  }
+}
+
+module.exports = { HookedCall, afterBreak };

@@ -1,0 +1,230 @@
+'use strict';
+// The calls and transactions of one key's owner. It runs them in order, and at the end of the work
+// decides in which transaction the job is marked and the key is released.
+const { unlessAborted } = require('../clock');
+const { Queue } = require('../connection/queue');
+const { SQL, asQuery } = require('../connection/statements');
+const { isBreak } = require('../connection/transient_errors');
+const { ConnectionLost, FenceError, Refused, driverError, hide, inDoubt, refusalIn } =
+  require('../errors');
+const { noteReleaseInside, releasedInside } = require('../lease/release_queue');
+const { inside, refuseNesting, scopes } = require('../lease/scope');
+const { RELEASE_DEADLINE } = require('../timing');
+const { JobSteps } = require('./job_steps');
+const { mark, notDone, verdictOf } = require('./job_verdict');
+const { ApplicationTransactions } = require('./of_application');
+const { Transaction } = require('./of_owner');
+/** @import { Query, Sql } from '../connection/statements' */
+/** @import { Lease } from '../lease/states' */
+
+/** @typedef {Lease | Transaction} Via the transaction that the caller is in, if there is one */
+/**
+ * What an ownership needs of a HookedTransaction, whose class lies in a higher folder.
+ * @typedef {object} Hooked
+ * @property {string} xid @property {boolean} isEnding @property {() => boolean} takeMark
+ * @property {(ask: (sql: Sql, values: unknown[]) => Promise<any>) => Promise<boolean>} hasWritten
+ * @property {(block: any) => boolean} belongsTo
+ * @property {(refusal: Refused | null) => Promise<void>} abandon
+ */
+
+const LEFT_OPEN = 1000;  // how long a transaction may outlast the work of a scheduled job
+
+class Ownership {
+  /** A transaction holds this queue, and the calls from inside its callback share another. */
+  queue = new Queue();
+  /** The open transactions that the client has begun. @type {Set<Transaction>} */
+  own = new Set();
+  /** The open transactions in which a hook has asserted the key. @type {Set<Hooked>} */
+  hooked = new Set();
+  /** @type {import('../lease/scope').Scope & {transaction: Transaction, queue: Queue} | null} */
+  #scope = null;
+  /** How many calls of `transaction` are running or waiting for their turn. */
+  #pending = 0;
+  #wasHooked = false;
+  #isOutlasted = false;
+  /** @type {Promise<any[] | undefined> | undefined} */
+  #successor;
+
+  /** @param {Lease} lease @param {import('../lease/job').Job} [job] */
+  constructor(lease, job) {
+    this.lease = lease;
+    this.steps = job && new JobSteps(job);
+    this.ofApplication = new ApplicationTransactions(this);
+  }
+
+  /** This owner's transaction, if the caller is inside its callback. */
+  get inner() { return this.#scope && scopes().includes(this.#scope) ? this.#scope : null; }
+
+  /** Whether the work has ended, and left the release to the last hooked transaction. */
+  get isOutlasted() { return this.#isOutlasted; }
+
+  /**
+   * Runs a call after the earlier ones. A call from a transaction's callback joins the transaction.
+   * @type {<T>(work: (via: Via) => Promise<T>) => Promise<T>}
+   */
+  turn(work) {
+    const { queue, transaction } = this.inner ?? { queue: this.queue, transaction: null };
+    if (queue.idle) return queue.run(() => work(transaction ?? this.lease));
+    // A transaction's callback may never return, but a loss must end the wait for it.
+    return new Promise((resolve, reject) => {
+      const { signal } = this.lease, abort = () => reject(signal.reason);
+      if (signal.aborted) return abort();
+      if (this.#pending > 0) signal.addEventListener('abort', abort);
+      queue.run(() => {
+        signal.removeEventListener('abort', abort);
+        return work(transaction ?? this.lease);
+      }).then(resolve, reject);
+    });
+  }
+
+  /**
+   * Waits for the turn that ends the ownership, unless the key is lost.
+   * @param {Promise<unknown>} turn @param {unknown} limited true if the work of a job has ended
+   */
+  async awaitEarlier(turn, limited) {
+    let seen = this.#scope;
+    // Work that did not await a transaction may wait for `once` in it, which would never end.
+    const timer = !limited ? undefined : setInterval(() => {
+      if (seen && seen === this.#scope) {
+        this.lease.lose(notDone('a transaction of the job is still open'), 'released');
+      }
+      seen = this.#scope;
+    }, LEFT_OPEN);
+    await unlessAborted(turn, this.lease.signal).catch(() => {});
+    clearInterval(timer);
+  }
+
+  /**
+   * `log` is the key's log, which must learn of a failed transaction that has appended to it.
+   * @type {<T>(work: (db: any) => T | PromiseLike<T>,
+   *   log: {last: unknown, aborted(error: unknown): unknown}) => Promise<T>}
+   */
+  async transaction(work, log) {
+    const { lease } = this;
+    if (typeof work !== 'function') throw new TypeError('transaction needs a function');
+    if (this.inner) throw new Error('transactions of one owner cannot be nested; use a savepoint');
+    refuseNesting(lease.session, 'use assertOn for the other key');
+    this.#pending += 1;
+    return this.turn(async () => {
+      lease.limits.guard();
+      const transaction = await Transaction.borrow(this), { last } = log;
+      const { connection } = transaction, scope = { transaction, lease, queue: new Queue() };
+      try {
+        await transaction.beginAsserted();
+        lease.stallWatch.note();
+        // The server's last message can arrive together with the reply.
+        if (!connection.db) throw new ConnectionLost('the connection broke');
+        this.#scope = scope;
+        const working = transaction.watch.during((db) => inside(scope, work, db));
+        const result = await working.finally(() => {
+          this.#scope = null;
+          return scope.queue.enter();  // this waits for calls that the callback did not await
+        });
+        await transaction.commitVerified();
+        lease.stallWatch.note();
+        return result;
+      } catch (thrown) {
+        const error = await transaction.abort(thrown);
+        throw log.last === last ? error : log.aborted(error);
+      }
+    }).finally(() => { this.#pending -= 1; });
+  }
+
+  /** @param {Hooked} transaction in which a hook is about to assert the key */
+  attach(transaction) {
+    this.hooked.add(transaction);
+    this.#wasHooked = true;
+  }
+
+  /** Releases the key if that was left to this transaction. @param {Hooked} transaction */
+  async detach(transaction) {
+    const { lease, hooked } = this, { session } = lease;
+    if (!hooked.delete(transaction) || hooked.size > 0 || !this.#isOutlasted) return;
+    if (releasedInside.get(`${lease}`)?.lease === lease) releasedInside.delete(`${lease}`);
+    if (session.closing.aborted) session.releases.giveUpLater(lease);
+    else await session.releases.giveUp(lease);
+  }
+
+  /** At the end of the work, leaves the release to the hooked transactions that are still open. */
+  passRelease() {
+    const { lease, hooked: [first] } = this;
+    this.#isOutlasted = Boolean(first) && !lease.loss;
+    if (this.#isOutlasted) noteReleaseInside(lease, first.xid, lease.expiresAt);
+  }
+
+  /** Gives the label and the epoch of the key's next owner, if the database knows one. */
+  successor() {
+    const me = this.lease.me.slice(0, 3);
+    return this.#successor ??=
+      this.lease.session.call(SQL.successor, [...me, ...me], { deadline: RELEASE_DEADLINE })
+        .then(({ rows }) => rows[0], () => undefined);
+  }
+
+  /**
+   * Returns what to throw for an error that ended the work. An ORM wraps a refusal in its own way,
+   * and after an eviction it may report only its failed ROLLBACK, so the database is asked.
+   * @param {any} thrown
+   */
+  async explain(thrown) {
+    const { lease } = this;
+    hide(thrown, lease.writer);
+    if (thrown instanceof FenceError) return thrown;
+    if (!this.#wasHooked && !this.ofApplication.mayHaveAsserted) return thrown;
+    const error = driverError(thrown), refusal = refusalIn(error);
+    if (refusal instanceof Refused) return lease.noteIfMine(refusal);
+    if (isBreak(error)) return lease.explain(thrown);
+    // The work may have released the key, or have thrown because it knows of the loss.
+    if (lease.loss && (lease.state !== 'lost' || thrown?.cause === lease.loss)) return thrown;
+    const reason = await lease.explain(thrown);
+    return reason === thrown ? thrown : new Refused(reason.message, { ...reason, cause: thrown });
+  }
+
+  /**
+   * Once the work has returned, marks its job, or throws if that stays due. If one transaction of
+   * the application is still open, the mark and the release go into it, and the result is true.
+   */
+  async settle() {
+    const { lease, steps, ofApplication } = this;
+    const open = lease.loss ? [] : await ofApplication.stillOpen().catch((error) => {
+      if (steps) throw error;
+      return [];
+    });
+    const last = open.length === 1 && !lease.loss ? open[0] : undefined;
+    if (steps) {
+      const deciding = lease.loss ? [] : await this.#decidingTransactions();
+      if (deciding.length === 0) await this.#markNow(steps, last?.query);
+      else if (deciding.length + open.length > 1 || !deciding[0].takeMark()) {
+        throw notDone(verdictOf(steps).whyNot);
+      }
+    }
+    if (last) await ofApplication.releaseIn(last);
+    return Boolean(last);
+  }
+
+  /** Gives the open hooked transactions on which the job depends. */
+  async #decidingTransactions() {
+    const { session } = this.lease, deciding = [];
+    for (const one of [...this.hooked]) {
+      // The question goes through the session, because other code may be using the hooked client.
+      const decides = this.ofApplication.includes(one.xid)
+        || await one.hasWritten((sql, values) => session.call(sql, values));
+      if (decides || one.isEnding) deciding.push(one);
+    }
+    return deciding;
+  }
+
+  /**
+   * Throws unless the job is done. A job that has called `finish` may be done despite a loss.
+   * @param {JobSteps} steps @param {Query} [inside] an open transaction of the application
+   */
+  async #markNow(steps, inside) {
+    const { lease } = this, { needsFinish } = steps, verdict = verdictOf(steps);
+    if (!needsFinish) lease.limits.guard();
+    const alone = asQuery((sql, values) => lease.session.call(sql, values).catch((error) => {
+      throw error instanceof ConnectionLost && !needsFinish ? inDoubt(error) : lease.note(error);
+    }));
+    if (!await mark(steps, verdict, inside ?? alone)) throw lease.loss ?? notDone(verdict.whyNot);
+  }
+}
+
+module.exports = { Ownership };
