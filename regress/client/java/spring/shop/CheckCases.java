@@ -132,17 +132,10 @@ final class CheckCases extends Cases {
 
   @Fails("calls it on this")
   static class CallsThisWithComputedArguments extends Base {
-    void call(int i, double[] d) {
-      run(
-          (count++ * -2L + (long) (d[i] /= 1e3)) << i,
-          new Object[] {
-            this,
-            i > 0 && count < 9 ? "a" + i : new int[i][200],
-            switch (i) {
-              case 1 -> 1f;
-              default -> throw new IllegalStateException(toString());
-            }
-          });
+    void call(Map<Long, String> names) {
+      for (Long id : names.keySet()) {
+        run(Math.max(id, count), "no. " + names.getOrDefault(id, toString()));
+      }
     }
   }
 
@@ -265,6 +258,12 @@ final class CheckCases extends Cases {
             }
           });
       proxy().run(count, this);
+      self.run(hashCode(), new int[i][i]);
+      // The check of every release lets this call start, although it escapes the proxy.
+      Base copy = this;
+      if (i < 0) {
+        copy.run(1, this);
+      }
       Map.of(1L, this).forEach(self::run);
     }
   }

@@ -3,21 +3,26 @@ package fencedb.spring;
 import java.io.IOException;
 import java.io.InputStream;
 import java.lang.reflect.Method;
+import java.util.ArrayDeque;
+import java.util.Deque;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.Map;
 import java.util.Set;
+import java.util.function.BiConsumer;
 import org.jspecify.annotations.Nullable;
 import org.springframework.aop.support.AopUtils;
 import org.springframework.asm.ClassReader;
 import org.springframework.asm.ClassVisitor;
+import org.springframework.asm.Handle;
+import org.springframework.asm.Label;
 import org.springframework.asm.MethodVisitor;
 import org.springframework.asm.Opcodes;
 import org.springframework.asm.SpringAsmInfo;
 import org.springframework.asm.Type;
 import org.springframework.util.ClassUtils;
 
-/** Finds calls of {@link Fenced} methods on {@code this}, which bypass Spring's proxy. */
+/** Finds most calls of {@link Fenced} methods on {@code this}, which bypass Spring's proxy. */
 final class SelfCalls {
   private SelfCalls() {}
 
@@ -66,26 +71,119 @@ final class SelfCalls {
             if ((access & (Opcodes.ACC_STATIC | Opcodes.ACC_BRIDGE)) != 0) {
               return null;
             }
-            return new OperandStack(member.equals(type) ? null : type) {
-              @Override
-              void calledOnThis(String method, boolean onSuper) {
-                Method target = fenced.get(method);
-                // An override that calls super has already passed the proxy.
-                if (target != null && !(onSuper && target.equals(fenced.get(name + descriptor)))) {
-                  throw FencedMethod.unusable(
-                      target,
-                      member.getName()
-                          + "."
-                          + name
-                          + " calls it on this, which Spring cannot intercept; move it to another"
-                          + " bean, or call it on an injected reference");
-                }
-              }
-            };
+            return new CallsOnThis(
+                member.equals(type) ? null : Type.getDescriptor(type),
+                (method, onSuper) -> {
+                  Method target = fenced.get(method);
+                  // An override that calls super has already passed the proxy.
+                  if (target != null
+                      && !(onSuper && target.equals(fenced.get(name + descriptor)))) {
+                    throw FencedMethod.unusable(
+                        target,
+                        member.getName()
+                            + "."
+                            + name
+                            + " calls it on this, which Spring cannot intercept; move it to another"
+                            + " bean, or call it on an injected reference");
+                  }
+                });
           }
         };
     try (InputStream file = member.getResourceAsStream(ClassUtils.getClassFileName(member))) {
       new ClassReader(file).accept(visitor, ClassReader.SKIP_DEBUG);
+    }
+  }
+
+  /**
+   * Finds the calls on {@code this} whose arguments are variables, constants, fields or calls. It
+   * forgets the operands at any other code, so it never mistakes an injected proxy for the bean.
+   */
+  private static final class CallsOnThis extends MethodVisitor implements Opcodes {
+    private final @Nullable String outer; // In an inner class, this is the bean's descriptor.
+    private final BiConsumer<String, Boolean> found;
+    private final Deque<Boolean> isBean = new ArrayDeque<>(); // It has the topmost operands.
+
+    CallsOnThis(@Nullable String outer, BiConsumer<String, Boolean> found) {
+      super(SpringAsmInfo.ASM_VERSION);
+      this.outer = outer;
+      this.found = found;
+    }
+
+    /** Replaces a call's operands by its result, and returns whether the first was the bean. */
+    private boolean call(String descriptor, int receivers) {
+      boolean first = false;
+      for (int i = Type.getArgumentTypes(descriptor).length + receivers; i > 0; i--) {
+        first = Boolean.TRUE.equals(isBean.poll());
+      }
+      pushOrForget(!descriptor.endsWith(")V"), false);
+      return first;
+    }
+
+    private void pushOrForget(boolean pushes, boolean bean) {
+      if (pushes) {
+        isBean.push(bean);
+      } else {
+        isBean.clear();
+      }
+    }
+
+    @Override
+    public void visitMethodInsn(int code, String owner, String name, String type, boolean itf) {
+      if (call(type, code == INVOKESTATIC ? 0 : 1) && code != INVOKESTATIC) {
+        found.accept(name + type, code == INVOKESPECIAL);
+      }
+    }
+
+    @Override
+    public void visitInvokeDynamicInsn(String name, String type, Handle factory, Object... rest) {
+      if (call(type, 0) && rest.length > 1 && rest[1] instanceof Handle method) {
+        found.accept(method.getName() + method.getDesc(), false);
+      }
+    }
+
+    @Override
+    public void visitFieldInsn(int code, String owner, String name, String type) {
+      if (code == GETFIELD) {
+        isBean.poll();
+      }
+      pushOrForget(
+          code == GETFIELD || code == GETSTATIC, name.startsWith("this$") && type.equals(outer));
+    }
+
+    @Override
+    public void visitVarInsn(int code, int variable) {
+      pushOrForget(code <= ALOAD, outer == null && code == ALOAD && variable == 0);
+    }
+
+    @Override
+    public void visitInsn(int code) {
+      // A NEW needs no rule, because the DUP that follows it forgets the operands.
+      pushOrForget(code >= ACONST_NULL && code <= DCONST_1, false);
+    }
+
+    @Override
+    public void visitIntInsn(int code, int operand) {
+      pushOrForget(code != NEWARRAY, false);
+    }
+
+    @Override
+    public void visitLdcInsn(Object value) {
+      isBean.push(false);
+    }
+
+    @Override
+    public void visitJumpInsn(int code, Label target) {
+      isBean.clear();
+    }
+
+    @Override
+    public void visitMultiANewArrayInsn(String type, int dimensions) {
+      isBean.clear();
+    }
+
+    @Override
+    public void visitFrame(int type, int localCount, Object[] locals, int count, Object[] stack) {
+      isBean.clear();
     }
   }
 }
