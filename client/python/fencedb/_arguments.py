@@ -5,7 +5,7 @@ import math
 import os
 import re
 import socket
-from datetime import datetime, timedelta
+from datetime import date, datetime, timedelta
 from typing import Union
 from uuid import UUID
 
@@ -15,8 +15,9 @@ Duration = Union[float, str, timedelta]
 """Seconds, a timedelta, or text with units from ms to weeks, such as `"1h30m"` or `"5 min"`."""
 Key = Union[str, int, UUID]
 """A key is stored as text, so `17` and `"17"` are the same key."""
-Tick = Union[int, datetime]
-"""Identifies a run of a job. A datetime must have a time zone, and counts as whole Unix seconds."""
+Tick = Union[int, date, datetime]
+"""Identifies a run of a job. A date stands for its midnight in UTC, and a datetime must have a time
+zone. Both count as whole Unix seconds."""
 
 # The other clients read the same texts: see regress/conformance/vectors/durations.json.
 UNITS = {name: length for length, names in {
@@ -128,8 +129,10 @@ def connection_count(most: int | None) -> int | None:
 
 
 def tick_number(tick: Tick) -> int:
+    if not isinstance(tick, date):
+        return integer("tick", tick, "an int, a date, or a datetime with a time zone")
     if not isinstance(tick, datetime):
-        return integer("tick", tick, "an int or a datetime with a time zone")
+        return int((tick - date(1970, 1, 1)).total_seconds())
     if tick.utcoffset() is None:
         raise ValueError("tick must have a time zone, so that all hosts agree on it")
     return math.floor(tick.timestamp())

@@ -12,7 +12,7 @@ from ._connection.secret import new_writer
 from ._current import Function
 from ._fleet.member import Member
 from ._fleet.roster import locate
-from ._handles import AsyncHandle, AsyncLeader, leading, repeating
+from ._handles import AsyncHandle, AsyncLeader, leading, periodic
 from ._join import AsyncShard, Joining
 from ._lease.campaign import acquire
 from ._lease.candidate import claim
@@ -21,7 +21,7 @@ from ._lease.session_state import SessionState
 from ._owner import AsyncPsycopg, Connection
 from ._owning import Owning
 from ._runtime import Result, Tasks
-from ._session import OnOvertaken, is_due
+from ._skips import OnOvertaken, is_due
 from ._transaction.job_steps import JobSteps
 from ._transaction.ownership import Ownership
 
@@ -119,20 +119,28 @@ class AsyncSession(Generic[Connection]):
 
     @overload
     def owning(self, namespace: str, key: Key, *, wait: Duration | None = ...,
-               max_hold: Duration | None = ..., min_interval: None = ...
+               max_hold: Duration | None = ..., min_interval: None = ..., tick: None = ...
                ) -> Callable[[Function], Function]: ...
 
     @overload
     def owning(self, namespace: str, key: Key, *, wait: Duration | None = ...,
-               max_hold: Duration | None = ..., min_interval: Duration
+               max_hold: Duration | None = ..., min_interval: Duration,
+               tick: Callable[[], Tick] | None = ...
+               ) -> Callable[[Callable[Arguments, Awaitable[Result]]],
+                             Callable[Arguments, Coroutine[Any, Any, Result | None]]]: ...
+
+    @overload
+    def owning(self, namespace: str, key: Key, *, wait: Duration | None = ...,
+               max_hold: Duration | None = ..., min_interval: Duration | None = ...,
+               tick: Callable[[], Tick]
                ) -> Callable[[Callable[Arguments, Awaitable[Result]]],
                              Callable[Arguments, Coroutine[Any, Any, Result | None]]]: ...
 
     def owning(self, namespace: str, key: Key, *, wait: Duration | None = 0,
-               max_hold: Duration | None = None, min_interval: Duration | None = None
-               ) -> Callable[[Any], Any]:
+               max_hold: Duration | None = None, min_interval: Duration | None = None,
+               tick: Callable[[], Tick] | None = None) -> Callable[[Any], Any]:
         """`Session.owning` for async functions."""
-        return Owning(self._state, namespace, key, wait, max_hold, min_interval).decorate
+        return Owning(self._state, namespace, key, wait, max_hold, min_interval, tick).decorate
 
     def leader(self, namespace: str, key: Key,
                work: Callable[[AsyncOwner[Connection]], Awaitable[object]] | None = None
@@ -144,8 +152,8 @@ class AsyncSession(Generic[Connection]):
     def every(self, namespace: str, key: Key, period: Duration,
               work: Callable[[AsyncOwner[Connection], int], Awaitable[object]], *,
               max_hold: Duration | None = None) -> AsyncHandle:
-        """`Session.every` for asyncio."""
-        return AsyncHandle(repeating(self._state, namespace, key, period, work, max_hold))
+        """`Session.every` for asyncio. An abandoned run is cancelled."""
+        return AsyncHandle(periodic(self._state, namespace, key, period, work, max_hold))
 
     def join(self, namespace: str, shards: int,
              work: Callable[[AsyncShard[Connection]], Awaitable[object]] | None = None,

@@ -10,24 +10,20 @@ from typing import Any, Callable
 
 from ._async_owner import AsyncOwner
 from ._clock import now
-from ._connection import statements as sql
 from ._connection.transient_errors import is_transient
 from ._current import only_within
-from ._errors import ConnectionLost, Contended
+from ._errors import ConnectionLost
 from ._hook.adapter_django import close_old_connections
-from ._lead import AGAIN, Terms
+from ._lead import Terms
 from ._lease.campaign import acquire
-from ._lease.job import Calls, warn_of_overtaking
 from ._lease.session_state import SessionState
-from ._lease.states import Lease
 from ._lease.work_pause import NO_PAUSE, doubled_pause
 from ._logger import describe, log_event, summary, warn
 from ._owner import Owner
 from ._runtime import wake
 from ._signals import Interrupter
 from ._step_down import StepDown
-from ._timing import TERM_INTERVAL
-from ._transaction.job_steps import JobSteps
+from ._timing import TERM_INTERVAL, fleet_interval
 from ._transaction.ownership import Ownership
 
 STOP_TIMEOUT = 10  # seconds
@@ -37,41 +33,57 @@ WRONG_WORK = "work must be an async function under AsyncSession, and a plain one
 class Background:
     def __init__(self, session: SessionState, name: tuple[str, str], work: Any) -> None:
         self.session, self.runtime, self.name, self.work = session, session.runtime, name, work
-        self.terms = Terms(session, StepDown(describe(*name), Interrupter()), retry=True)
+        self.interval, self.pause = fleet_interval(session.seconds), NO_PAUSE
         self.ownership: Ownership | None = None  # from the start of its latest campaign
         self.owner: Any = None  # of its latest term or run
         self.stopped_at = math.inf
         self.ended = False
+        self.worker = object()  # It stands for the thread or task that campaigns.
         self.task: Any = None  # under asyncio
 
     def start(self) -> None:
         self.session.require_open()
         self.runtime.loop()  # under asyncio, it raises if no loop runs
         self.session.handles.add(self)
-        with only_within(()):
-            self.task = self.runtime.spawn(self.run)
-        if self.task:  # it can be cancelled before its first line
-            self.task.add_done_callback(lambda _: self.end())
+        self.spawn(now())
 
-    def end(self) -> None:
-        self.ended = True
-        self.session.handles.discard(self)
-        wake(self.session.sleepers)
+    def spawn(self, due: float) -> None:
+        """Starts a thread or task whose first campaign is `due`. It replaces any earlier one."""
+        worker = self.worker = object()
+        with only_within(()):
+            self.task = self.runtime.spawn(partial(self.run, worker, due))
+        if self.task:  # it can be cancelled before its first line
+            self.task.add_done_callback(lambda _: self.end(worker))
+
+    def end(self, worker: object) -> None:
+        if worker is self.worker:
+            self.ended = True
+            self.session.handles.discard(self)
+            wake(self.session.sleepers)
 
     def is_stopping(self) -> bool:
         return self.stopped_at < math.inf or self.session.closed
 
-    async def run(self) -> None:
+    def is_stuck(self) -> bool:
+        """Whether work that does not end keeps it from campaigning."""
+        raise NotImplementedError
+
+    async def run(self, worker: object, due: float) -> None:
+        def has_ended() -> bool:
+            return self.is_stopping() or worker is not self.worker
         try:
-            while not self.is_stopping():
+            while True:
+                await self.sleep(due, has_ended)
+                if has_ended():
+                    return
                 began = now()
                 try:
-                    until = await self.take_turn()
+                    due = await self.take_turn()
                 except Exception as error:
-                    until = began if self.is_stopping() else self.report(error)
-                await self.sleep(max(began + TERM_INTERVAL, until), self.is_stopping)
+                    due = began if self.is_stopping() else self.report(error)
+                due = max(began + TERM_INTERVAL, due)
         finally:
-            self.end()
+            self.end(worker)
 
     async def take_turn(self) -> float:
         """One campaign, and the work if it wins. Returns when the next one is due."""
@@ -79,22 +91,25 @@ class Background:
 
     def report(self, error: Exception) -> float:
         """For an error of the campaign. Returns when to try again."""
-        session, terms = self.session, self.terms
+        session = self.session
         if isinstance(error, ConnectionLost) or is_transient(error):
             session.pool.outage.failed(self, error)
             session.pool.outage.forget(self)  # the next campaign's answer ends the outage
-            return now() + terms.interval
-        terms.pause = doubled_pause(terms.pause, terms.interval)
+            return now() + self.interval
+        self.pause = doubled_pause(self.pause, self.interval)
         log_event(logging.ERROR, "work-failed",
                   {"label": session.label, "namespace": self.name[0], "key": self.name[1]},
                   "the campaign for %s has failed, and begins again in %s s: %s",
-                  describe(*self.name), f"{terms.pause[0] * terms.interval:.3g}", summary(error),
+                  describe(*self.name), f"{self.pause[0] * self.interval:.3g}", summary(error),
                   exc_info=error)
-        return terms.pause[1]
+        return self.pause[1]
 
-    async def sleep(self, until: float, done: Callable[[], object]) -> None:
+    async def sleep(self, until: float, done: Callable[[], object],
+                    sleepers: list[Callable[[], object]] | None = None) -> None:
+        """It checks `done` each second, and when `sleepers` or else the session's are woken."""
+        sleepers = self.session.sleepers if sleepers is None else sleepers
         while now() < until and not done():  # timers stand still while the machine is suspended
-            await self.runtime.sleep(min(until - now(), 1), self.session.sleepers, done)
+            await self.runtime.sleep(min(until - now(), 1), sleepers, done)
 
     async def campaign(self, ownership: Ownership, until: float) -> dict[str, Any]:
         self.ownership, ownership.is_of_handle = ownership, True
@@ -106,10 +121,10 @@ class Background:
             self.owner = AsyncOwner._of(ownership) if self.runtime.awaits else Owner._of(ownership)
         return answer
 
-    async def call_work(self, *arguments: object) -> None:
+    async def call_work(self, owner: object, *arguments: object) -> None:
         await close_old_connections(self.runtime.awaits)
         try:
-            result = self.work(self.owner, *arguments)
+            result = self.work(owner, *arguments)
             if inspect.isawaitable(result) != self.runtime.awaits:
                 if inspect.iscoroutine(result):
                     result.close()
@@ -145,9 +160,9 @@ class Background:
             await self.sleep(self.stopped_at + timeout, lambda: self.ended)
         finally:
             if not self.ended:
-                await self.abandon(timeout)
+                await self.end_by_force(timeout)
 
-    async def abandon(self, timeout: float) -> None:
+    async def end_by_force(self, timeout: float) -> None:
         self.session.handles.discard(self)
         if self.task:
             self.task.cancel()
@@ -158,17 +173,26 @@ class Background:
 
 
 class Leading(Background):
+    def __init__(self, session: SessionState, name: tuple[str, str], work: Any) -> None:
+        super().__init__(session, name, work)
+        self.terms = Terms(session, StepDown(describe(*name), Interrupter()), retry=True)
+
+    def is_stuck(self) -> bool:
+        return bool(self.terms.watch and self.terms.watch.is_stuck())
+
     async def take_turn(self) -> float:
         ownership = Ownership(self.session, *self.name)
         ownership.lease.standing = True
         if (await self.campaign(ownership, math.inf))["owned"]:
+            self.terms.pause = self.pause  # Failed campaigns and failed work share one pause.
             await self.terms.serve(ownership, self.owner,
                                    self.runtime.as_work(partial(self.lead, ownership)))
-        return self.terms.pause[1]
+            self.pause = self.terms.pause
+        return self.pause[1]
 
     async def lead(self, ownership: Ownership) -> None:
         if self.work:
-            await self.call_work()
+            await self.call_work(self.owner)
         lease = ownership.lease
         with lease.progress.waiting():
             await lease.wait(self.runtime, math.inf, lambda: self.is_stopping() or lease.loss())
@@ -178,47 +202,3 @@ class Leading(Background):
             self.task.cancel()
         elif self.ownership:
             self.ownership.lease.stop("the leader was stopped")
-
-
-class Repeating(Background):
-    def __init__(self, session: SessionState, name: tuple[str, str], work: Any, period: int,
-                 max_hold: float) -> None:
-        super().__init__(session, name, work)
-        self.period, self.max_hold = period, max_hold
-
-    async def take_turn(self) -> float:
-        await self.session.open()
-        clock_ms: int = (await self.session.pool.ask(sql.CLOCK))[0]
-        tick = clock_ms // 1000 // self.period * self.period
-        end = now() + tick + self.period - clock_ms / 1000
-        ownership = Ownership(self.session, *self.name, self.max_hold, JobSteps(Calls(tick, None)))
-        try:
-            answer = await self.campaign(ownership, end)
-        except Contended:  # for the rest of the period
-            return end
-        if answer.get("state") == "overtaken" and now() < end:
-            warn_of_overtaking(self.name, tick, answer)
-        if not answer["owned"]:
-            self.terms.pause = NO_PAUSE
-            return end
-        ended: list[bool] = []
-        self.runtime.spawn(partial(self.watch, ownership.lease, tick, end, lambda: ended))
-        try:
-            result = await self.terms.serve(ownership, self.owner,
-                                            self.runtime.as_work(partial(self.call_work, tick)))
-        finally:
-            ended.append(True)
-            wake(self.session.sleepers)
-        return min(self.terms.pause[1], end) if result is AGAIN else end
-
-    async def watch(self, lease: Lease, tick: int, end: float,
-                    has_ended: Callable[[], object]) -> None:
-        began = now()
-        while True:
-            await self.sleep(end, has_ended)
-            if has_ended():
-                return
-            lease.log(logging.WARNING, "overrun", "tick %s of %s has outlasted its period, and has"
-                      " run for %s s; the next tick waits for it, unless max_hold ends it", tick,
-                      describe(*self.name), f"{now() - began:.1f}")
-            end += self.period * (1 + (now() - end) // self.period)

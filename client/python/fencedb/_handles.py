@@ -8,7 +8,7 @@ from typing import Any, Callable, Generator, Generic, TypeVar
 
 from ._arguments import Duration, Key, key_text, seconds, short_text
 from ._async_owner import AsyncOwner
-from ._background import STOP_TIMEOUT, WRONG_WORK, Background, Leading, Repeating
+from ._background import STOP_TIMEOUT, WRONG_WORK, Background, Leading
 from ._current import require_function
 from ._errors import Refused
 from ._hook.current_block import Using
@@ -16,6 +16,7 @@ from ._lease.session_state import SessionState, all_sessions
 from ._logger import describe
 from ._owner import Connection, Owner
 from ._owning import signature_of
+from ._periodic import Periodic
 from ._runtime import run_blocking
 
 Self = TypeVar("Self", bound="BaseHandle")
@@ -54,13 +55,13 @@ def leading(session: SessionState, namespace: str, key: Key, work: Any) -> Creat
     return lambda: Leading(session, name, work)
 
 
-def repeating(session: SessionState, namespace: str, key: Key, period: Duration, work: Any,
-              max_hold: Duration | None) -> Create:
+def periodic(session: SessionState, namespace: str, key: Key, period: Duration, work: Any,
+             max_hold: Duration | None) -> Create:
     name, hold = checked_name(namespace, key), seconds("max_hold", max_hold)
     if not (length := round(seconds("period", period), 6)).is_integer() or length < 1:
         raise ValueError(f"period must be a whole number of seconds, at least 1, not {period}")
     check_work(session, work, "owner", "tick")
-    return lambda: Repeating(session, name, work, int(length), hold)
+    return lambda: Periodic(session, name, work, int(length), hold)
 
 
 class BaseHandle:
@@ -76,13 +77,22 @@ class BaseHandle:
             self._background.start()
         return self
 
+    @property
+    def is_stuck(self) -> bool:
+        """Whether work that does not end keeps this handle from campaigning. Only the end of that
+        work or a restart helps, so let a liveness check fail while it is true.
+
+        A leader is stuck if its work goes on long after its key was lost. A periodic job is stuck
+        while three of its abandoned runs are alive."""
+        return self._background.is_stuck()
+
 
 class Handle(BaseHandle):
     """Work on a thread of its own, from `Session.every` or `Session.leader`. Its with statement
     starts and stops it. It also stops when its session closes, and when Python exits normally.
 
-    It logs each error, pauses as `lead` does with `retry`, and tries again. It installs no signal
-    handler. If the process uses Django, it closes old connections before and after the work."""
+    It logs each error, pauses, and tries again. It installs no signal handler. If the process uses
+    Django, it closes old connections before and after the work."""
 
     def __enter__(self: Self) -> Self:
         return self.start()

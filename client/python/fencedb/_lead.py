@@ -64,6 +64,7 @@ class Terms:
         self.session, self.step_down, self.retry = session, step_down, retry
         self.interval, self.pause = fleet_interval(session.seconds), NO_PAUSE
         self.callers_error = sys.exc_info()[1]  # if `lead` was called while it is handled
+        self.watch: StuckWorkWatch | None = None  # It belongs to the latest term.
 
     async def run(self, kind: type[Base], namespace: str, key: Key, work: Callable[[Any], Any],
                   max_hold: Duration | None, handle_signals: bool) -> Any:
@@ -97,8 +98,8 @@ class Terms:
     async def serve(self, ownership: Ownership, owner: Base, work: Callable[[], Any]) -> Any:
         """One term. Returns the work's result if it ended while the key was owned, or AGAIN."""
         lease, began, survivable = ownership.lease, now(), False
-        watch = StuckWorkWatch(self.session, lease, self.step_down.interrupter,
-                               ownership.is_of_handle)
+        watch = self.watch = StuckWorkWatch(self.session, lease, self.step_down.interrupter,
+                                            ownership.is_of_handle)
         try:
             try:
                 async with Block(ownership, owner):

@@ -12,7 +12,7 @@ from string import Formatter
 from typing import Any, Callable
 from uuid import UUID
 
-from ._arguments import Duration, Key, key_text, schedule, seconds, short_text
+from ._arguments import Duration, Key, Tick, key_text, schedule, seconds, short_text, tick_number
 from ._async_owner import AsyncOwner
 from ._current import require_function
 from ._errors import Contended
@@ -23,6 +23,7 @@ from ._lease.session_state import SessionState
 from ._logger import warn_once
 from ._owner import Owner
 from ._runtime import run_blocking
+from ._skips import is_due, log_skip
 from ._transaction.job_steps import JobSteps
 from ._transaction.ownership import Ownership
 
@@ -75,11 +76,16 @@ class KeyFormatter(Formatter):
 
 class Owning:
     def __init__(self, session: SessionState, namespace: str, key: Key, wait: Duration | None,
-                 max_hold: Duration | None, min_interval: Duration | None) -> None:
+                 max_hold: Duration | None, min_interval: Duration | None,
+                 tick: Callable[[], Tick] | None) -> None:
         self.session, self.namespace = session, short_text("namespace", namespace)
         self.pattern = key_text(key)
         self.wait, self.max_hold = seconds("wait", wait), seconds("max_hold", max_hold)
-        self.schedule = None if min_interval is None else schedule(None, min_interval)
+        if tick is not None and (not callable(tick) or inspect.iscoroutinefunction(tick)):
+            raise TypeError("tick must be a plain function, which owning calls at each call; pass"
+                            " the function without calling it")
+        self.tick, self.is_job = tick, tick is not None or min_interval is not None
+        self.interval_ms = None if min_interval is None else schedule(None, min_interval)[1]
 
     def decorate(self, function: Any) -> Any:
         check_order(function)
@@ -111,21 +117,26 @@ class Owning:
         """None if the call joins the key's current owner."""
         call.apply_defaults()
         key = KeyFormatter().vformat(self.pattern, (), call.arguments)
-        for block in [] if self.schedule else current_blocks():
-            if not block.ended and block.ownership.lease.name == (self.namespace, key) and (
-                    self.session.pool.place in ("", block.ownership.session.pool.place)):
+        if self.is_job:
+            tick = None if self.tick is None else tick_number(self.tick())
+            return Ownership(self.session, self.namespace, key, self.max_hold,
+                             JobSteps(Calls(tick, self.interval_ms)))
+        for block in current_blocks():
+            if block.holds(self.session, (self.namespace, key)):
                 block.require()
                 return None
-        job = JobSteps(Calls(*self.schedule)) if self.schedule else None
-        return Ownership(self.session, self.namespace, key, self.max_hold, job)
+        return Ownership(self.session, self.namespace, key, self.max_hold)
 
     async def get(self, ownership: Ownership) -> bool:
-        try:
+        if not self.is_job:
             return bool((await acquire(ownership, self.wait))["owned"])
+        try:
+            return await is_due(ownership, self.wait)
         except Contended as busy:
-            if self.schedule and not busy.detail.get("failover"):  # or nobody runs the job
-                return False
-            raise
+            if busy.detail.get("failover"):  # Nobody holds the key, so a skip would hide the wait.
+                raise
+            log_skip(ownership, f"{busy.detail.get('label') or 'another owner'} holds the key")
+            return False
 
 
 def eager(result: Any) -> Any:

@@ -1,7 +1,6 @@
 """Many keys on two connections."""
 from __future__ import annotations
 
-import inspect
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Callable, Generic, Iterator, overload
 from uuid import UUID
@@ -11,41 +10,22 @@ from ._connection.secret import new_writer
 from ._current import Function
 from ._fleet.member import Member
 from ._fleet.roster import locate
-from ._handles import Handle, Leader, leading, repeating
+from ._handles import Handle, Leader, leading, periodic
 from ._join import Fleet, Shard, start
 from ._lease.campaign import acquire
 from ._lease.candidate import claim
-from ._lease.job import Calls, warn_of_overtaking
+from ._lease.job import Calls
 from ._lease.session_state import SessionState
 from ._owner import Connection, Owner, Psycopg
 from ._owning import Owning
 from ._runtime import Result, Threads, run_blocking
+from ._skips import OnOvertaken, is_due
 from ._transaction.job_steps import JobSteps
 from ._transaction.ownership import Ownership
 
 if TYPE_CHECKING:
     from typing_extensions import ParamSpec
     Arguments = ParamSpec("Arguments")
-
-OnOvertaken = Callable[[int], object]
-"""Gets the later tick that made `Session.once` skip a job."""
-
-
-async def is_due(ownership: Ownership, wait: Duration | None,
-                 on_overtaken: OnOvertaken | None) -> bool:
-    """Acquires the key, unless the job is to be skipped."""
-    awaits = ownership.session.runtime.awaits
-    if on_overtaken is not None and (not callable(on_overtaken) or not awaits
-                                     and inspect.iscoroutinefunction(on_overtaken)):
-        raise TypeError("on_overtaken must be a function; an async one needs AsyncSession")
-    answer = await acquire(ownership, seconds("wait", wait))
-    if answer.get("state") == "overtaken":
-        if on_overtaken is None:
-            assert ownership.job
-            warn_of_overtaking(ownership.lease.name, ownership.job.calls.tick, answer)
-        elif inspect.isawaitable(result := on_overtaken(int(answer["tick"]))) and awaits:
-            await result
-    return bool(answer["owned"])
 
 
 class Session(Generic[Connection]):
@@ -156,13 +136,14 @@ class Session(Generic[Connection]):
         `tick`, `min_interval` or both.
 
         The run is done when the transaction given to `Owner.finish` commits. Without that call, it
-        is done when the block ends normally.
+        is done when the block ends normally, unless its writes have failed. The table is in
+        docs/guide/scheduled.md. A skip is logged with its reason.
 
         Args:
             namespace: The group of keys, 1 to 255 bytes. It need not be created first.
             key: The job's name, 1 to 1,024 bytes.
-            tick: Identifies this run, usually by its scheduled time. The job is skipped if this
-                tick or a later one is done.
+            tick: Identifies this run, usually by its date or scheduled time. The job is skipped if
+                this tick or a later one is done.
             wait: Seconds to wait for the key and for the database. None means no limit.
             max_hold: Seconds after which the lease is no longer renewed. None means no limit.
             min_interval: The job is skipped if the last successful run began less than this many
@@ -171,7 +152,7 @@ class Session(Generic[Connection]):
                 is done. None logs a warning instead.
 
         Raises:
-            FenceError: if the block ends normally, but the job's last transaction did not commit.
+            FenceError: if the block ends normally, but the job stays due.
             SetupError: for `min_interval`, if the database's Fence is older than 0.4.
         """
         job = JobSteps(Calls(*schedule(tick, min_interval)))
@@ -184,20 +165,30 @@ class Session(Generic[Connection]):
 
     @overload
     def owning(self, namespace: str, key: Key, *, wait: Duration | None = ...,
-               max_hold: Duration | None = ..., min_interval: None = ...
+               max_hold: Duration | None = ..., min_interval: None = ..., tick: None = ...
                ) -> Callable[[Function], Function]: ...
 
     @overload
     def owning(self, namespace: str, key: Key, *, wait: Duration | None = ...,
-               max_hold: Duration | None = ..., min_interval: Duration
+               max_hold: Duration | None = ..., min_interval: Duration,
+               tick: Callable[[], Tick] | None = ...
+               ) -> Callable[[Callable[Arguments, Result]], Callable[Arguments, Result | None]]: ...
+
+    @overload
+    def owning(self, namespace: str, key: Key, *, wait: Duration | None = ...,
+               max_hold: Duration | None = ..., min_interval: Duration | None = ...,
+               tick: Callable[[], Tick]
                ) -> Callable[[Callable[Arguments, Result]], Callable[Arguments, Result | None]]: ...
 
     def owning(self, namespace: str, key: Key, *, wait: Duration | None = 0,
-               max_hold: Duration | None = None, min_interval: Duration | None = None
-               ) -> Callable[[Any], Any]:
+               max_hold: Duration | None = None, min_interval: Duration | None = None,
+               tick: Callable[[], Tick] | None = None) -> Callable[[Any], Any]:
         """Returns a decorator that runs each call of a function in the block of `Session.acquire`.
         With `follow_owner`, that fences the function's queries. A call that is already inside a
-        block of its key joins that owner, unless it has `min_interval`.
+        block of its key joins that owner, unless it is a job.
+
+        With `tick` or `min_interval`, each call is a job of `Session.once`. If the key is busy or
+        the job is not due, the call logs that and returns None, without running the function.
 
         Put it below any decorator that registers the function, such as a task's or a route's. Pass
         IDs and read inside the function, because an object that was loaded earlier may be stale.
@@ -208,18 +199,19 @@ class Session(Generic[Connection]):
                 `"{order_id}"` or `"{request.user.id}"`.
             wait: Seconds to wait for the key and for the database. None means no limit.
             max_hold: Seconds after which the lease is no longer renewed. None means no limit.
-            min_interval: Makes each call a job of `Session.once`. The call returns None, without
-                running the function, if the key is busy or the last successful run began less than
-                this many seconds ago.
+            min_interval: The job is not due if the last successful run began less than this many
+                seconds ago.
+            tick: Is called without arguments at each call, and returns the job's tick. For a daily
+                job, return today's date in a time zone that all replicas share.
 
         Raises:
-            Contended: from a call, if the key is still taken after `wait`. With `min_interval`,
-                only during the wait after a failover.
-            TypeError: for a generator, an async function, a task of a queue such as Celery, or a
-                field that names no parameter. From a call, if a field is no str, int, UUID, date or
-                Decimal, nor an Enum of those.
+            Contended: from a call, if the key is still taken after `wait`. For a job, only
+                during the wait after a failover.
+            TypeError: for a generator, an async function, a task of a queue such as Celery, a
+                field that names no parameter, or a `tick` that is no function. From a call, if a
+                field is no str, int, UUID, date or Decimal, nor an Enum of those.
         """
-        return Owning(self._state, namespace, key, wait, max_hold, min_interval).decorate
+        return Owning(self._state, namespace, key, wait, max_hold, min_interval, tick).decorate
 
     def leader(self, namespace: str, key: Key,
                work: Callable[[Owner[Connection]], object] | None = None) -> Leader[Connection]:
@@ -241,7 +233,11 @@ class Session(Generic[Connection]):
         such a handle. Use it in a with statement, or call `Handle.start`.
 
         Only the present period's job runs, also at the start. A failed run is retried until the
-        period ends, which repeats what it had committed, unless it has called `Owner.finish`.
+        period ends, after a pause that doubles each time. That repeats what it had committed,
+        unless it has called `Owner.finish`.
+
+        A run that goes on for a lease after it has lost its key is abandoned, and later runs go on.
+        With three such runs alive, the handle waits for one to end, and `Handle.is_stuck` is true.
 
         Args:
             namespace: The group of keys, 1 to 255 bytes. It need not be created first.
@@ -251,7 +247,7 @@ class Session(Generic[Connection]):
             work: Is called with the owner and the tick: the period's start in Unix seconds.
             max_hold: Seconds after which a run's lease is no longer renewed. None means no limit.
         """
-        return Handle(repeating(self._state, namespace, key, period, work, max_hold))
+        return Handle(periodic(self._state, namespace, key, period, work, max_hold))
 
     def join(self, namespace: str, shards: int,
              work: Callable[[Shard[Connection]], object] | None = None, drain: Duration = 10,

@@ -13,6 +13,7 @@ IDLE_LIMIT = 5.0
 PING_AFTER = 10.0
 PING_DEADLINE = 1.0
 GROWTH_PAUSE = 5.0
+MOST_ABANDONED_RUNS = 3  # A periodic job campaigns no more while so many are alive.
 
 
 def renewal_interval(lease: float) -> float:
@@ -62,3 +63,8 @@ def commit_deadline(lease: float) -> float:
 
 def fleet_interval(lease: float) -> float:
     return min(lease / 10, 1)
+
+
+def job_pause(lease: float, failures: int) -> float:
+    """After so many failed runs of one tick of a periodic job. The next tick ends it."""
+    return fleet_interval(lease) * 2.0 ** failures

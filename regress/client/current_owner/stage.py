@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
+from client.current_owner import generated_jobs
 from program import Program, wait_until
 
 NAMESPACE = "app"
@@ -27,8 +28,12 @@ class Step(NamedTuple):
 
 
 def read_cases(path):
+    return parse_cases(path.read_text())
+
+
+def parse_cases(text):
     levels = [[]]
-    for line in path.read_text().splitlines():
+    for line in text.splitlines():
         if line and not line.startswith("#"):
             action, _, error = line.strip().partition(" => ")
             verb, _, text = action.partition(" ")
@@ -38,7 +43,7 @@ def read_cases(path):
     return {case.verb: case.steps for case in levels[0]}
 
 
-CASES = read_cases(Path(__file__).with_name("cases.txt"))
+CASES = read_cases(Path(__file__).with_name("cases.txt")) | parse_cases(generated_jobs.cases())
 
 
 def waits_for_a_lease(steps):

@@ -30,8 +30,8 @@ def words_for(error, with_causes):
 
 
 class Player:
-    def __init__(self, application, stage, open_session, proxy):
-        self.application, self.stage, self.proxy = application, stage, proxy
+    def __init__(self, application, stage, open_session, proxy, log):
+        self.log, self.application, self.stage, self.proxy = log, application, stage, proxy
         self.open_session, self.owners, self.words = open_session, {}, set()
 
     async def play(self, steps):
@@ -74,6 +74,14 @@ class Player:
             yield
 
     job = own
+
+    async def skipped(self, step):
+        async with inside(self.open_session("").once(NAMESPACE, step.text, 1, wait=0)) as owner:
+            assert owner is None
+
+    def warnings(self, step):
+        count, _, text = step.text.partition(" ")
+        assert sum(text in message for message in self.log.messages) == int(count)
 
     async def take(self, step):
         self.owners[step.text] = await do(self.open_session("").acquire(NAMESPACE, step.text))
@@ -136,7 +144,7 @@ class Player:
 @pytest.mark.parametrize("case, framework, engine", list(combinations(
     [POOLS, ENGINES, DJANGO], in_gate={"pool_manual", "sqlalchemy_asyncpg", "django"})))
 @in_loop
-async def test_case(case, framework, place, database, request):
+async def test_case(case, framework, place, database, request, caplog):
     application, stage = HOOKED[framework](), Stage(database)
     proxy = "'trips'" in str(CASES[case]) and request.getfixturevalue("proxy")
 
@@ -150,7 +158,7 @@ async def test_case(case, framework, place, database, request):
 
     async with application.open(proxy.dsn if proxy else place[1]):
         async with contextlib.AsyncExitStack() as sessions:
-            await Player(application, stage, open_session, proxy).play(CASES[case])
+            await Player(application, stage, open_session, proxy, caplog).play(CASES[case])
         assert fencedb.current_owner() is None
         stage.assert_no_open_transaction()
 

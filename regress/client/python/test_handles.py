@@ -7,28 +7,10 @@ import time
 import pytest
 from client.python.either import (connector, do, everywhere, fencedb, in_loop, inside, leases, only,
                                   tick)
+from client.python.handle_work import FOR_EVER, as_work, on_both_runtimes, until
 from program import LONGEST
 
 pytestmark = pytest.mark.newest(also="debian")
-on_both_runtimes = pytest.mark.parametrize("engine, awaits", [("postgresql", False), ("sql", True)])
-FOR_EVER = "100000d"  # a period whose only tick is 0
-
-
-async def until(condition):
-    while not condition():  # in_loop has the bound
-        await asyncio.sleep(0.01)
-
-
-def as_work(function, awaits, then=None):
-    """Afterwards it waits for the event `then`."""
-    def plain(*arguments):
-        function(*arguments)
-        assert not then or then.wait(LONGEST)
-
-    async def awaiting(*arguments):
-        function(*arguments)
-        await until(lambda: not then or then.is_set())
-    return awaiting if awaits else plain
 
 
 @pytest.mark.quick
@@ -109,7 +91,8 @@ async def test_a_handle_logs_each_error_and_retries(open_session, awaits, caplog
               (asyncio.CancelledError if awaits else SystemExit)("third")]
     succeeded, period = [], [FOR_EVER] * (kind == "every")
     # Short pauses without a short lease, after whose loss an error would only be a warning.
-    monkeypatch.setattr(fencedb._lead, "fleet_interval", lambda lease: 0.05)
+    for module in fencedb._lead, fencedb._timing:
+        monkeypatch.setattr(module, "fleet_interval", lambda lease: 0.05)
     async with open_session(lease=300) as session:
         async with inside(getattr(session, kind)("app", "a", *period, as_work(fail, awaits))):
             await until(lambda: succeeded)
@@ -146,14 +129,16 @@ async def test_stuck_work_is_logged_each_lease_until_it_ends(open_session, datab
                                                              max_stall):
     terms, freed = [], threading.Event()
     async with open_session(lease=1, max_stall=max_stall) as session:
-        with session.leader("app", "a", as_work(terms.append, False, freed)):
+        with session.leader("app", "a", as_work(terms.append, False, freed)) as leader:
             await until(lambda: terms)
+            assert max_stall or not leader.is_stuck
             if not max_stall:
                 database.rows("SELECT fence_depose('app', 'a')")
             await until(lambda: caplog.text.count("has not ended since the key was lost") >= 2)
-            assert len(terms) == 1
+            assert len(terms) == 1 and leader.is_stuck
             freed.set()
             await until(lambda: len(terms) >= 2)
+            assert not leader.is_stuck
 
 
 @everywhere

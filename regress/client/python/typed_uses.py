@@ -1,5 +1,6 @@
 """For mypy, and never run. Each ignored error must occur, or mypy reports its comment as unused."""
 import sqlite3
+from datetime import date
 from typing import Any, assert_type
 
 import psycopg
@@ -39,6 +40,7 @@ def with_threads(pool: ConnectionPool) -> None:
     session = Session(psycopg.connect)
     assert_type(session.owning("app", "{n}")(double)(1), int)
     assert_type(session.owning("app", "{n}", min_interval=1)(double)(n=1), int | None)
+    assert_type(session.owning("app", "{n}", tick=date.today)(double)(n=1), int | None)
     with session.leader("app", 1) as leader, leader.use() as used:
         assert_type(used, Owner[Tuples])
 

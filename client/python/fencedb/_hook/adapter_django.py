@@ -58,7 +58,7 @@ def state_of(wrapper: Any) -> HookedConnection:
 
 def execute(cursor: Any, own: Own, query: Any, *rest: Any) -> Any:
     cursor.db.validate_no_broken_transaction()  # Its error is clearer than the assertion's.
-    return through_hook(state_of(cursor.db), query, partial(own, query, *rest))
+    return through_hook(state_of(cursor.db), query, partial(own, query, *rest), cursor.cursor)
 
 
 def call(cursor: Any, own: Own, *arguments: Any, **options: Any) -> Any:
@@ -131,6 +131,12 @@ def roll_back(wrapper: Any, own: Own) -> None:
         raise import_module("django.db").OperationalError(str(loss)) from loss
 
 
+def close(wrapper: Any, own: Own) -> None:
+    if wrapper.connection is not None:
+        state_of(wrapper).note_left_open()
+    roll_back(wrapper, own)
+
+
 class Callback:
     """A callback of on_commit. It runs in the scopes in which it was registered, except for the
     blocks that its transaction has outlasted, whose keys the commit has released."""
@@ -173,7 +179,7 @@ def destroy_test_db(creation: Any, own: Own, *arguments: Any, **options: Any) ->
 
 REPLACED: dict[str, Own] = {
     "connect": connect, "_prepare_cursor": prepare_cursor, "_commit": commit,
-    "_rollback": roll_back, "_close": roll_back, "on_commit": on_commit}
+    "_rollback": roll_back, "_close": close, "on_commit": on_commit}
 
 
 def replace(kind: Any, name: str, way: Own, alias_of: Callable[[Any], str]) -> None:
@@ -217,13 +223,13 @@ def hook(connection: Any, require_owner: bool) -> None:
 
 async def close_old_connections(awaits: bool) -> None:
     """Django does this around each request, and nothing would do it for a handle's work."""
-    def close() -> None:
+    def close_them() -> None:
         for wrapper in sys.modules["django.db"].connections.all():
             if not wrapper.in_atomic_block:  # Under asyncio, other tasks share the thread.
                 wrapper.close_if_unusable_or_obsolete()
 
     if "django.db" in sys.modules and sys.modules["django.conf"].settings.configured:
         if awaits:
-            await import_module("asgiref.sync").sync_to_async(close)()
+            await import_module("asgiref.sync").sync_to_async(close_them)()
         else:
-            close()
+            close_them()

@@ -61,6 +61,7 @@ class PsycopgConnection(HookedConnection, WatchedConnection):
 
     def give_back(self, putconn: Callable[[], Any]) -> Any:
         self.remove()
+        self.note_left_open()
         return self.call(ROLLBACK, putconn) if self.transactions() and not self.owner else putconn()
 
     def blocks(self) -> list[Block]:
@@ -142,15 +143,15 @@ class SyncConnection(PsycopgConnection):
         self.own["rollback"]()
 
     @contextmanager
-    def hooking(self, query: Any) -> Iterator[None]:
+    def hooking(self, query: Any, cursor: Any = None) -> Iterator[None]:
         if self.needs_hook():
-            with self.turn, HookedCall(self, query):
+            with self.turn, HookedCall(self, query, cursor):
                 yield
         else:
             yield
 
-    def call(self, query: Any, method: Callable[[], Any]) -> Any:
-        with self.hooking(query):
+    def call(self, query: Any, method: Callable[[], Any], cursor: Any = None) -> Any:
+        with self.hooking(query, cursor):
             return method()
 
     @contextmanager
@@ -196,15 +197,15 @@ class AsyncConnection(PsycopgConnection):
         await self.own["rollback"]()
 
     @asynccontextmanager
-    async def hooking(self, query: Any) -> AsyncIterator[None]:
+    async def hooking(self, query: Any, cursor: Any = None) -> AsyncIterator[None]:
         if self.needs_hook():
-            async with self.turn.hold(), HookedCall(self, query):
+            async with self.turn.hold(), HookedCall(self, query, cursor):
                 yield
         else:
             yield
 
-    async def call(self, query: Any, method: Callable[[], Any]) -> Any:
-        async with self.hooking(query):
+    async def call(self, query: Any, method: Callable[[], Any], cursor: Any = None) -> Any:
+        async with self.hooking(query, cursor):
             return await method()
 
     @asynccontextmanager

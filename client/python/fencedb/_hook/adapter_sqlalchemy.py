@@ -83,10 +83,11 @@ class Hook:
         db = getattr(connection, "dbapi_connection", connection)  # The pool lends a proxy.
         return self.states.get(id(db)) or self.connection_class(db, self.require_owner)
 
-    def call(self, hooked: HookedConnection, query: Any, own: Callable[[], object]) -> None:
+    def call(self, hooked: HookedConnection, query: Any, own: Callable[[], object],
+             cursor: Any = None) -> None:
         self.states[id(hooked.db)] = hooked
         try:
-            through_hook(hooked, query, own)
+            through_hook(hooked, query, own, cursor)
         finally:
             if not hooked.has_owned_transaction() and not hooked.is_in_call():
                 self.states.pop(id(hooked.db), None)
@@ -133,7 +134,7 @@ def listener_for(event: str) -> Callable[..., bool]:
             return False
         if not (hooked := found.state_of(context.root_connection.connection)).needs_hook():
             return False
-        found.call(hooked, statement, execute)
+        found.call(hooked, statement, execute, cursor)
         return True
     return listener
 

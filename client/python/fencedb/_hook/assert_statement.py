@@ -15,6 +15,7 @@ from .._transaction.application_drivers import OUTSIDE
 from .._transaction.control import Kind
 from .._transaction.of_owner import IGNORED, doubted
 from .._transaction.ownership import Ownership
+from .changed_rows import has_changed_rows
 from .connection_state import HookedConnection
 from .copies import IMPORTED_TWICE, is_in_foreign_block
 from .transaction_state import FencedTransaction
@@ -34,18 +35,21 @@ class Phase(Enum):
     COMMIT_SENT = auto()  # If the connection breaks now, the outcome is unknown.
 
 
-def through_hook(connection: HookedConnection, query: Any, call: Callable[[], Result]) -> Result:
+def through_hook(connection: HookedConnection, query: Any, call: Callable[[], Result],
+                 cursor: Any = None) -> Result:
     if not connection.needs_hook():
         return call()
-    with HookedCall(connection, query):
+    with HookedCall(connection, query, cursor):
         return call()
 
 
 class HookedCall:
-    """A context manager around one call of the driver. `query` is its SQL, or a Control."""
+    """A context manager around one call of the driver. `query` is its SQL, or a Control.
+    `cursor` is the one that will have its result."""
 
-    def __init__(self, connection: HookedConnection, query: Any) -> None:
+    def __init__(self, connection: HookedConnection, query: Any, cursor: Any = None) -> None:
         self.connection, self.blocks = connection, connection.blocks()
+        self.query, self.cursor = query, cursor
         self.kind, self.savepoint, self.is_mixed = connection.classify(query)
         self.phase = Phase.NONE
         self.ending: list[FencedTransaction] = []  # These end with this call.
@@ -175,6 +179,11 @@ class HookedCall:
     async def after(self) -> None:
         connection = self.connection
         connection.note_result(None)
+        for block in self.blocks:
+            block.ownership.lease.progress.restart()
+            if self.kind is Kind.STATEMENT and (own := connection.transaction_of(block.ownership)):
+                own.after_statement(partial(has_changed_rows, self.cursor, self.query,
+                                            connection.db))
         if self.phase is Phase.BEGUN:
             await self.commit_own_transaction()
         if self.phase is Phase.COMMIT_SENT:
@@ -213,7 +222,7 @@ class HookedCall:
         if self.kind in (Kind.ROLLBACK, Kind.ROLLBACK_TO):
             return
         for ownership in self.unasserted():
-            ownership.attempt()
+            connection.transaction_class.note_unasserted_error(ownership, error)
         for one in connection.transactions():
             one.after_error(error)
         if self.phase is not Phase.NONE or self.kind is Kind.COMMIT:

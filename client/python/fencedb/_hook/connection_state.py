@@ -51,6 +51,11 @@ class HookedConnection:
         for one in ended:
             await one.end()
 
+    def note_left_open(self) -> None:
+        """Call before the connection is closed, or given back to its pool."""
+        for one in self.transactions():
+            one.note_left_open()
+
     def has_owned_transaction(self) -> bool:
         return bool(self._transactions) or self._was_aborted_under_owner
 

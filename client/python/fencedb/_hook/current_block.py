@@ -8,6 +8,7 @@ from .._connection import statements as sql
 from .._connection.transient_errors import ignoring_database_errors
 from .._current import Scope, scopes
 from .._errors import FenceError, Refused
+from .._lease.session_state import SessionState
 from .._logger import describe, escape, warn_once
 from .._runtime import Tasks, run_blocking
 from .._timing import RELEASE_DEADLINE
@@ -31,6 +32,11 @@ class Block(Scope):
         """An ended block goes on refusing its tasks, until they own its key anew."""
         return isinstance(outer, Block) and outer.ended and (
             not Block.are_followed or outer.ownership.lease.name == self.ownership.lease.name)
+
+    def holds(self, session: SessionState, name: tuple[str, str]) -> bool:
+        """Whether it owns that key of the session's database, which may not be known yet."""
+        return not self.ended and self.ownership.lease.name == name and (
+            session.pool.place in ("", self.ownership.session.pool.place))
 
     def note_refusal(self, refusal: Refused) -> None:
         """The block raises its first refusal at its end, even if its code has swallowed that."""

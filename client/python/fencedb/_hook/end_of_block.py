@@ -17,7 +17,7 @@ from .._errors import ConnectionLost, FenceError, Refused
 from .._lease.states import State
 from .._transaction.application_drivers import Joined
 from .._transaction.job_steps import JobSteps
-from .._transaction.job_verdict import mark, not_done
+from .._transaction.job_verdict import mark, not_done, warn_of_failure
 from .._transaction.of_application import release_in, run_in
 from .._transaction.of_owner import doubted, in_doubt
 from .._transaction.ownership import Ownership
@@ -77,13 +77,11 @@ async def was_aborted(ownership: Ownership) -> bool:
 
 async def outlasting_transaction(ownership: Ownership) -> HookedTransaction | Joined | None:
     """Returns the open transaction that must carry the mark or the release, if there is one."""
-    joined_ids = [one.xid for one in ownership.joined]
     hooked_ids = [one.txid for one in hooked(ownership)]
     found: list[HookedTransaction | Joined] = []
     if ownership.job:  # A step or `finish` depends on a joined transaction, even if it only read.
         found += [one for one in hooked(ownership)
-                  if one.txid in joined_ids or one.connection.is_in_call()
-                  or await one.may_have_written(ownership.session.pool.ask) or one.is_ending()]
+                  if ownership.has_joined(one.txid) or await one.must_carry_mark(ownership.job)]
     found += [one for one in ownership.joined if one.may_be_open() and (
         one.sqlite or one.xid and one.xid not in hooked_ids
         and await status(ownership, one) == "in progress")]
@@ -116,8 +114,8 @@ async def mark_now(ownership: Ownership, job: JobSteps, inside: Joined | None) -
     if inside:
         run = partial(run_in, ownership, inside)
     try:
-        if await mark(job, run, lease.me):
-            return
+        if await mark(job, lease, run):
+            return warn_of_failure(job, lease)
     except Refused as refusal:
         lease.lose(refusal)
     except ConnectionLost as error:

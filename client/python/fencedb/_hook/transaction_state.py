@@ -6,11 +6,12 @@ UNASSERTED ─┬─▶ ASSERTED ─┬─▶ COMMITTING ───┬─▶ ENDE
 """
 from __future__ import annotations
 
+import logging
 from enum import Enum, auto
-from typing import Any, Protocol
+from typing import Any, Callable, Protocol
 
 from .._connection import statements as sql
-from .._connection.postgresql import INERROR, INTRANS
+from .._connection.postgresql import BROKEN, INERROR, INTRANS
 from .._connection.transient_errors import (driver_error, ignoring_database_errors, refusal_in,
                                             sqlstate)
 from .._errors import Refused, SetupError
@@ -18,7 +19,7 @@ from .._lease.release_queue import Message
 from .._logger import describe
 from .._runtime import Wait
 from .._transaction.job_steps import JobSteps, Result, Step, as_text
-from .._transaction.job_verdict import Verdict, mark, not_done, verdict
+from .._transaction.job_verdict import mark, not_done, verdict, warn_of_failure
 from .._transaction.ownership import Ownership
 
 
@@ -51,10 +52,17 @@ class FencedTransaction:
     def __init__(self, connection: Connection, ownership: Ownership) -> None:
         self.connection, self.ownership, self.lease = connection, ownership, ownership.lease
         self.state = State.UNASSERTED
-        # These were set after the assertion. A rollback to any other savepoint undoes it.
-        self._savepoints: list[object] = []
+        self._has_changed_rows = False
+        # These were set after the assertion, and a rollback to any other savepoint undoes it. Each
+        # has the value of `_has_changed_rows` to which a rollback returns.
+        self._savepoints: list[tuple[object, bool]] = []
         self._refusal: Refused | None = None
         ownership.note_hooked_use()
+
+    @staticmethod
+    def note_unasserted_error(ownership: Ownership, error: BaseException) -> None:
+        """Call when a statement has failed before its transaction asserted this owner."""
+        ownership.attempt()
 
     async def send_assertion(self, at_commit: bool) -> None:
         raise NotImplementedError
@@ -81,23 +89,34 @@ class FencedTransaction:
             self.lease.require()
 
     def set_savepoint(self, name: object) -> None:
-        self._savepoints.append(name)
+        self._savepoints.append((name, self._has_changed_rows))
 
     def release_savepoint(self, name: object) -> None:
-        if self.return_to(name):
+        if self._forget_savepoints_after(name):
             self._savepoints.pop()
 
     def return_to(self, name: object) -> bool:
-        """Forgets the later savepoints. Returns False if this one is older than the assertion."""
-        while self._savepoints and self._savepoints[-1] != name:
+        """Follows a rollback to a savepoint. Returns False if that is older than the assertion."""
+        if is_later := self._forget_savepoints_after(name):
+            _, self._has_changed_rows = self._savepoints[-1]
+        return is_later
+
+    def _forget_savepoints_after(self, name: object) -> bool:
+        while self._savepoints and self._savepoints[-1][0] != name:
             self._savepoints.pop()
         return bool(self._savepoints)
 
     def before_statement(self) -> None:
         """Call before a statement that does not control the transaction."""
 
+    def after_statement(self, has_changed_rows: Callable[[], bool]) -> None:
+        """Call when such a statement has succeeded while the owner was current."""
+
     def after_error(self, error: BaseException) -> None:
         """Call when a statement or the COMMIT has failed."""
+
+    def note_left_open(self) -> None:
+        """Call before the rollback, if the application gives up the connection without an end."""
 
     async def before_commit(self) -> None:
         """It may raise, and the caller must then roll the transaction back."""
@@ -137,13 +156,19 @@ class HookedTransaction(FencedTransaction):
         super().__init__(connection, ownership)
         self.pid = self.txid = 0
         self._statements = 0
-        self._first_error = ""  # This is the SQLSTATE, if the only statement or its COMMIT failed.
+        self._error: str | None = None  # It is the first SQLSTATE since a statement succeeded.
+        self._failure = Result.CAUGHT  # This is what a rollback of its writes means for a job.
         self._step = ""
         self._earlier: list[Step] = []  # These steps of the job had ended when this one began.
         self._replaces_earlier = True
         self._job_to_mark: JobSteps | None = None
         ownership.hooked.add(self)
         self.lease.sleepers.append(self._cancel_if_lost)
+
+    @staticmethod
+    def note_unasserted_error(ownership: Ownership, error: BaseException) -> None:
+        if ownership.job:
+            ownership.job.add(Step(Result.CAUGHT, sqlstate=sqlstate(driver_error(error))))
 
     async def send_assertion(self, at_commit: bool) -> None:
         job, session, me = self.ownership.job, self.ownership.session, self.lease.me
@@ -190,61 +215,109 @@ class HookedTransaction(FencedTransaction):
         job = self.ownership.job
         return job if job and self._step and not job.has_called_finish else None
 
-    async def may_have_written(self, run: sql.Run) -> bool:
-        if self._statements == 1 and self._first_error.startswith("23"):
-            return False  # A lone violation is the usual way to find out that a row exists.
+    def _is_lone_violation(self) -> bool:
+        """That is the usual way to find out that a row exists, so it counts as a read."""
+        return self._statements == 1 and (self._error or "").startswith("23")
+
+    async def _may_have_written(self, run: sql.Run) -> bool:
+        if self._is_lone_violation():
+            return False
         # An aborted transaction has lost the locks that would tell.
-        return self.connection.status() != INTRANS or bool(
+        return self._has_changed_rows or self.connection.status() != INTRANS or bool(
             (await run(sql.HAS_WRITTEN, self.pid))[0])
+
+    def _note_failure(self, job: JobSteps) -> None:
+        job.add(Step(self._failure, sqlstate=self._error or ""))
 
     def before_statement(self) -> None:
         self._statements += 1
 
+    def after_statement(self, has_changed_rows: Callable[[], bool]) -> None:
+        self._error = None
+        if self._step and not self._has_changed_rows:
+            self._has_changed_rows = has_changed_rows()
+
     def after_error(self, error: BaseException) -> None:
-        if self._statements == 1:
-            self._first_error = self._first_error or sqlstate(driver_error(error))
+        self._error = self._error or sqlstate(driver_error(error))
+
+    def note_left_open(self) -> None:
+        """The application has seen no error, so it may believe that these writes are stored."""
+        if self.connection.status() != BROKEN:
+            self._failure = Result.FAILED
+
+    async def must_carry_mark(self, job: JobSteps) -> bool:
+        """Call if it is open when the job's work returns."""
+        if self.connection.is_in_call():
+            return True
+        if job.has_committed_write and self.connection.status() == INERROR:
+            if not self._is_lone_violation():
+                self._note_failure(job)
+            return False
+        return await self._may_have_written(self.ownership.session.pool.ask) or self.is_ending()
 
     def take_mark(self, job: JobSteps) -> bool:
         """Makes its COMMIT mark the job as done. Returns False if the job cannot end that way."""
-        job.add(Step(Result.COMMITTED, self._step), replacing=self._earlier)
+        job.note_commit(self._step, self._earlier, self._has_changed_rows)
         self._job_to_mark = job
         return not (self.is_ending() or self.connection.status() == INERROR
-                    or verdict(job) is Verdict.DUE)
+                    or verdict(job).is_due())
 
     async def before_commit(self) -> None:
         # The state changes first, because another thread may be in `take_mark`.
         await super().before_commit()
         if job := self._job_to_mark:
-            if not await mark(job, self.connection.run, self.lease.me):
+            if not await mark(job, self.lease, self.connection.run):
                 raise not_done(job)
-        elif (job := self._undecided_job()) and job.may_have_failed(self._earlier):
-            self._replaces_earlier = await self.may_have_written(self.connection.run)
+        elif job := self._undecided_job():
+            # Only a transaction that has written makes up for one that may have failed.
+            doubtful = job.results_of(self._earlier) - {Result.COMMITTED}
+            if doubtful == {Result.CAUGHT} and job.has_committed_write:
+                self._replaces_earlier = self._has_changed_rows  # Only a warning depends on it.
+            elif doubtful:
+                self._replaces_earlier = await self._may_have_written(self.connection.run)
 
     async def before_rollback(self, may_ask: bool) -> None:
         await super().before_rollback(may_ask)
-        if not (job := self._undecided_job()):
+        if not (job := self._undecided_job()) or self._is_lone_violation() and may_ask:
             return
-        if job.has(Result.FAILED) and len(self.ownership.hooked) == 1:
-            return  # A further failure would change nothing.
-        has_written = True
+        has_failed = True
         try:
-            if may_ask:
-                has_written = await self.may_have_written(self.connection.run)
+            if self._failure is Result.CAUGHT and self._is_verdict_settled(job):
+                has_failed = self._has_changed_rows or self._error is not None
+            elif may_ask:
+                has_failed = await self._may_have_written(self.connection.run)
         finally:
-            if has_written:
-                job.attempt()
+            if has_failed:
+                self._note_failure(job)
+
+    def _is_verdict_settled(self, job: JobSteps) -> bool:
+        """Whether a further caught failure would change no verdict, so that it needs no query."""
+        return job.has_committed_write or verdict(job).is_due() and len(self.ownership.hooked) == 1
 
     def after_commit(self) -> None:
         super().after_commit()
-        if (job := self._undecided_job()) and self._replaces_earlier:
-            job.add(Step(Result.COMMITTED, self._step), replacing=self._earlier)
+        if job := self._job_to_mark:
+            self._job_to_mark = None
+            warn_of_failure(job, self.lease)
+        elif (job := self._undecided_job()) and self._replaces_earlier:
+            job.note_commit(self._step, self._earlier, self._has_changed_rows)
 
     def after_unseen_end(self) -> None:
-        if job := self._undecided_job():
+        if not (job := self._undecided_job()):
+            return
+        if self._error is not None and self.connection.status() == BROKEN:
+            self._note_failure(job)
+        else:
             job.add(Step(Result.UNSEEN, self._step))
 
     async def end(self) -> None:
         await super().end()
+        job, self._job_to_mark = self._job_to_mark, None
+        # A `finish` in an earlier transaction may have marked the job already.
+        if job and (not job.has_called_finish or self.ownership.has_joined(self.txid)):
+            self.lease.log(logging.WARNING, "not-done", "%s of %s stays due, because the"
+                           " transaction that outlasted its block is not known to have committed",
+                           job.calls.describe(), describe(*self.lease.name))
         await self.leave_owner()
 
     async def leave_owner(self) -> None:

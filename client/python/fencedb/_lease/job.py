@@ -5,15 +5,9 @@ import json
 from typing import Any, Awaitable, Callable
 
 from .._connection import statements as sql
-from .._logger import describe, warn
 
 FAILED = "failed"  # the step that never counts
 Answer = dict[str, Any]
-
-
-def warn_of_overtaking(name: tuple[str, str], tick: int | None, answer: Answer) -> None:
-    warn("skipped tick %s of %s, because the later tick %s is done", tick, describe(*name),
-         answer["tick"])
 
 
 class Calls:
@@ -22,6 +16,9 @@ class Calls:
     def __init__(self, tick: int | None, interval_ms: int | None) -> None:
         self.tick, self.interval_ms = tick, interval_ms
         self.run = ""
+
+    def describe(self) -> str:
+        return "the run" if self.tick is None else f"tick {self.tick}"
 
     async def once(self, run: sql.Run, who: tuple[str, ...], lease_ms: int, label: str,
                    waited_ms: int, campaign: Callable[[], Awaitable[Answer]]) -> Answer:

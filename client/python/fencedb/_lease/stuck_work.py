@@ -29,8 +29,12 @@ class StuckWorkWatch:
         self.runtime, self.interrupter = session.runtime, interrupter
         self.ended = self.abandoned = self.cancelled = self.is_wrong_kind = False
         self.stuck: Stuck | None = None  # once it has been raised in the work
+        self.was_logged = False
         self.task: asyncio.Task[Any] | None = None  # of the work
         self.ending = threading.Lock()  # so that no signal is sent after the work has ended
+
+    def is_stuck(self) -> bool:
+        return self.was_logged and not self.ended
 
     async def run(self, work: Callable[[], Any]) -> Any:
         if not self.is_limited and not self.is_of_handle:
@@ -91,6 +95,7 @@ class StuckWorkWatch:
         if self.task:
             self.cancelled = self.task.cancel()
         while self.is_of_handle and await self.outlasts(self.session.seconds):
+            self.was_logged = True
             logger.error("the work for %s has not ended since the key was lost; this process"
                          " campaigns again when it ends", describe(*self.lease.name))
         if not await self.outlasts(self.session.seconds):

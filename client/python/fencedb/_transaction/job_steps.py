@@ -13,14 +13,15 @@ class Result(Enum):
 
     UNSEEN = auto()  # Only the database knows, and fence_finish checks it.
     COMMITTED = auto()  # A hook has seen its COMMIT.
-    FAILED = auto()
+    CAUGHT = auto()  # A hook has seen it fail or roll back. Any committed write forgives that.
+    FAILED = auto()  # It has failed in another way. Only a later transaction makes up for that.
 
 
 class Step:
     """One transaction. `text` is what fence_step has answered for it."""
 
-    def __init__(self, result: Result, text: str = FAILED) -> None:
-        self.result, self.text = result, text
+    def __init__(self, result: Result, text: str = FAILED, sqlstate: str = "") -> None:
+        self.result, self.text, self.sqlstate = result, text, sqlstate
 
 
 class JobSteps(Job):
@@ -29,6 +30,7 @@ class JobSteps(Job):
         # Threads and tasks can overlap, so each removes only the steps that it has sent.
         self._steps: dict[Step, None] = {}
         self.has_called_finish = False  # That transaction may still roll back.
+        self.has_committed_write = False  # A hook has seen a changed row commit.
 
     def steps(self) -> list[Step]:
         return list(self._steps.copy())
@@ -41,8 +43,14 @@ class JobSteps(Job):
     def has(self, result: Result) -> bool:
         return any(step.result is result for step in self.steps())
 
-    def may_have_failed(self, steps: list[Step]) -> bool:
-        return any(step in self._steps and step.result is not Result.COMMITTED for step in steps)
+    def results_of(self, steps: list[Step]) -> set[Result]:
+        """It leaves out the steps that a later one has replaced."""
+        return {step.result for step in steps if step in self._steps}
+
+    def note_commit(self, text: str, replacing: list[Step], has_changed_rows: bool) -> None:
+        self.add(Step(Result.COMMITTED, text), replacing)
+        if has_changed_rows:
+            self.has_committed_write = True
 
     def attempt(self) -> None:
         """Call when a transaction is begun, which counts as failed until it has taken a step."""

@@ -1,40 +1,72 @@
 """Decides whether a job whose work has returned is done, and marks it in the database."""
 from __future__ import annotations
 
+import logging
 from enum import Enum, auto
-from typing import Any
 
 from .._connection.statements import Run
 from .._errors import FenceError
 from .._lease.job import FAILED
+from .._lease.states import Lease
+from .._logger import describe
 from .job_steps import JobSteps, Result, as_text
 
 
 class Verdict(Enum):
-    DONE = auto()  # The database still checks the key, and the steps whose end nobody has seen.
+    DONE = auto()
+    DONE_DESPITE_FAILURE = auto()
     DONE_IF_FINISH_COMMITTED = auto()
-    DUE = auto()
+    DUE_BY_LAST_TRANSACTION = auto()
+    DUE_WITHOUT_COMMITTED_WRITE = auto()
+
+    def is_due(self) -> bool:
+        return self in (Verdict.DUE_BY_LAST_TRANSACTION, Verdict.DUE_WITHOUT_COMMITTED_WRITE)
 
 
 def verdict(job: JobSteps) -> Verdict:
+    """This is the table "When a job is done" of docs/guide/scheduled.md. A failure that was
+    followed by a committed write is no longer among the steps."""
     if job.has_called_finish:
         return Verdict.DONE_IF_FINISH_COMMITTED
     if job.has(Result.FAILED):
-        return Verdict.DUE
-    return Verdict.DONE
+        return Verdict.DUE_BY_LAST_TRANSACTION
+    if not job.has(Result.CAUGHT):
+        return Verdict.DONE
+    if job.has_committed_write:
+        return Verdict.DONE_DESPITE_FAILURE
+    return Verdict.DUE_WITHOUT_COMMITTED_WRITE
 
 
-async def mark(job: JobSteps, run: Run, me: tuple[Any, ...]) -> bool:
-    """Returns whether the run is done. With the step `failed`, fence_finish marks nothing, but it
-    still reports a lost key, or that the application's own `finish` has committed."""
-    steps = as_text(job.steps()) if verdict(job) is Verdict.DONE else FAILED
-    return await job.calls.finish(run, me, steps)
+async def mark(job: JobSteps, lease: Lease, run: Run) -> bool:
+    """Returns whether the run is done. The database checks the key, and the steps whose end nobody
+    has seen. With the step `failed` it marks nothing, but tells whether `finish` has committed."""
+    if verdict(job) not in (Verdict.DONE, Verdict.DONE_DESPITE_FAILURE):
+        return await job.calls.finish(run, lease.me, FAILED)
+    steps = [step for step in job.steps() if step.result is not Result.CAUGHT]
+    return await job.calls.finish(run, lease.me, as_text(steps))
+
+
+def caught_failure(job: JobSteps) -> str:
+    code = next((step.sqlstate for step in reversed(job.steps()) if step.sqlstate), "")
+    return f"a transaction failed with {code}" if code else "a transaction was rolled back"
+
+
+def warn_of_failure(job: JobSteps, lease: Lease) -> None:
+    """Call when the run is done."""
+    if verdict(job) is Verdict.DONE_DESPITE_FAILURE:
+        lease.log(logging.WARNING, "done-despite-failure",
+                  "%s of %s is done, although %s after its last committed write",
+                  job.calls.describe(), describe(*lease.name), caught_failure(job))
 
 
 def not_done(job: JobSteps) -> FenceError:
-    what = "the run" if job.calls.tick is None else f"tick {job.calls.tick}"
-    return FenceError(f"{what} is not done, because " + (
-        "the transaction given to finish was rolled back; a retry must call finish again"
-        if job.has_called_finish else
-        "a transaction of the job is still open or was rolled back, perhaps after an ignored"
-        " error, or the server has crashed since"))
+    if (found := verdict(job)) is Verdict.DONE_IF_FINISH_COMMITTED:
+        why = "the transaction given to finish was rolled back; a retry must call finish again"
+    elif found is Verdict.DUE_WITHOUT_COMMITTED_WRITE:
+        why = (f"{caught_failure(job)}, and the hook has seen no write of the job commit; commit"
+               " its writes before the work returns")
+    else:
+        why = ("a transaction of the job is still open or was rolled back, perhaps after an ignored"
+               " error, or the server has crashed since; commit the job's last transaction, or call"
+               " finish in the one that completes the job")
+    return FenceError(f"{job.calls.describe()} is not done, because {why}")

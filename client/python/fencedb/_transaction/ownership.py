@@ -51,6 +51,10 @@ class Ownership(Candidate):
         """Whether an error of the application's own connections may be caused by a loss."""
         return self._was_hooked or bool(self.joined)
 
+    def has_joined(self, txid: int) -> bool:
+        """Whether that transaction was the last to be given to `assert_on`, or is still open."""
+        return any(one.xid == txid for one in self.joined)
+
     async def leave_release_to_hook(self) -> None:
         """Ends the renewals. The last hooked transaction to end then releases the key."""
         self.outlasted_in = os.getpid()

@@ -28,7 +28,7 @@ class WatchedConnection:
                 delattr(self.db, name)
             vars(self.db).update(self.replaced)
 
-    def call(self, query: Any, method: Callable[[], Any]) -> Any:
+    def call(self, query: Any, method: Callable[[], Any], cursor: Any = None) -> Any:
         """Stands in for the driver's `method`, which sends `query`: some SQL, or a Control."""
         raise NotImplementedError
 
@@ -53,6 +53,8 @@ def watched_cursor(base: Any, kind: Any, late_check: Callable[[], None] | None) 
             own = partial(getattr(base, name), cursor, *arguments, **options)
             if watcher := vars(cursor.connection).get(kind.attribute):
                 query = arguments[0] if arguments else options.get("query", STATEMENT)
+                if way == "call":
+                    return watcher.call(query, own, cursor)
                 return getattr(watcher, way)(query, own)
             if late_check:
                 late_check()

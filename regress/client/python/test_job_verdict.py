@@ -1,0 +1,132 @@
+"""When a hooked job is done, in the cases that depend on Python's drivers. The shared cases have
+the others."""
+import contextlib
+import functools
+
+import psycopg
+import pytest
+from client.current_owner.stage import EXPECTED_IN_LOG
+from client.python.either import do, fencedb, in_loop, inside, terminate_others
+from client.python.hooked import HOOKED, django_with, note_class
+from places import NOT_ON_SQLITE, ON_POSTGRESQL
+
+pytestmark = [pytest.mark.newest(also="oldest"), EXPECTED_IN_LOG]
+stays_due = functools.partial(pytest.raises, fencedb.FenceError)
+INSERT = "INSERT INTO note VALUES (%s)"
+SETTING = "SELECT set_config('app.user', 'a', true); "
+
+
+@pytest.fixture(name="pool")
+def hooked_pool(place, stage):
+    from psycopg_pool import ConnectionPool
+    with fencedb.follow_owner(ConnectionPool(place[1], min_size=1, max_size=3)) as pool:
+        yield pool
+
+
+def write(pool, n):
+    with pool.connection() as db:
+        db.execute(INSERT, [n])
+
+
+@ON_POSTGRESQL
+@pytest.mark.parametrize("driver", ["psycopg", "psycopg2"])
+def test_only_a_statement_that_has_changed_a_row_counts(place, stage, session, driver):
+    first_statements = [
+        (True, "executemany", INSERT, [[1], [2]]),
+        (False, "executemany", INSERT, []),
+        (False, "executemany", INSERT + " ON CONFLICT DO NOTHING", [[1]]),
+        (True, "execute", SETTING + INSERT, [3]),
+        (False, "execute", SETTING + "DELETE FROM note WHERE n = %s", [-1]),
+        (True, "execute", "WITH one AS (SELECT 4) INSERT INTO note TABLE one", None),
+        (True, "execute", "MERGE INTO note USING (SELECT) AS s ON n = 4"
+                          " WHEN MATCHED THEN DELETE", None),
+        (False, "execute", "SELECT n FROM note FOR UPDATE -- INSERT", None)]
+    with django_with(place[1], driver) as db:
+        for key, (is_done, method, *arguments) in enumerate(first_statements):
+            with contextlib.nullcontext() if is_done else stays_due(match="failed with 22012"):
+                with session.once("app", key, 1), db.connection.cursor() as cursor:
+                    getattr(cursor, method)(*arguments)
+                    with pytest.raises(db.DataError):
+                        cursor.execute("SELECT 1 / 0")
+            assert stage.is_done(key) == is_done, arguments
+
+
+@NOT_ON_SQLITE
+def test_djangos_cache_may_find_its_key_after_the_jobs_write(place, stage, session, database):
+    from django.core.cache.backends.db import DatabaseCache
+    database.rows("CREATE TABLE cache(cache_key text PRIMARY KEY, value text, expires timestamptz)")
+    with django_with(place[1]), session.once("app", "a", 1):
+        cache = DatabaseCache("cache", {})
+        assert [cache.add("key", 1), cache.add("key", 2)] == [True, False]
+    stage.done("a")
+
+
+@ON_POSTGRESQL
+@pytest.mark.parametrize("driver", ["sqlalchemy", "sqlalchemy_asyncpg"])
+@in_loop
+async def test_an_orm_session_may_be_left_with_the_last_error(place, stage, session, driver):
+    from sqlalchemy import exc, orm, text
+    from sqlalchemy.ext.asyncio import AsyncSession
+    async with HOOKED[driver]().open(place[1]) as app:
+        async with inside((AsyncSession if app.awaits else orm.Session)(app.engine)) as db:
+            with session.once("app", "a", 1):
+                db.add(note_class()(n=1))
+                await do(db.commit())
+                with pytest.raises(exc.DBAPIError):
+                    await do(db.execute(text("SELECT 1 / 0")))
+            stage.done("a")
+    stage.free("a")
+
+
+@ON_POSTGRESQL
+def test_a_broken_connection_is_forgiven_like_any_caught_error(pool, stage, session, database):
+    with session.once("app", "a", 1):
+        write(pool, 1)
+        with pytest.raises(psycopg.OperationalError), pool.connection() as db:
+            db.execute(INSERT, [2])
+            terminate_others(database)
+            db.execute(INSERT, [3])
+    stage.done("a")
+
+
+@ON_POSTGRESQL
+def test_a_connection_that_is_given_up_inside_a_write_is_not_forgiven(place, pool, stage, session):
+    with stays_due(match="still open"), session.once("app", "a", 1):
+        write(pool, 1)
+        (db := pool.getconn()).execute(INSERT, [2])
+        pool.putconn(db)
+    with django_with(place[1]) as db, stays_due(match="still open"), session.once("app", "a", 1):
+        db.connection.cursor().execute(INSERT, [3])
+        db.connection.set_autocommit(False)
+        db.connection.cursor().execute(INSERT, [4])
+        db.connection.close()
+    stage.due("a")
+
+
+@ON_POSTGRESQL
+@pytest.mark.parametrize("way", ["transaction", "assert_on", "wrap", "finish"])
+def test_the_other_ways_keep_their_rule_beside_the_hook(pool, stage, session, way):
+    with stays_due(match="call finish"), session.once("app", "a", 1) as owner:
+        write(pool, 1)
+        with pytest.raises(KeyError), (owner.transaction() if way == "transaction" else
+                                       (owner.wrap(pool) if way == "wrap" else pool).connection()
+                                       ) as db:
+            if way in ("assert_on", "finish"):
+                getattr(owner, way)(db)
+            db.execute(INSERT, [2])
+            raise KeyError
+    stage.due("a")
+
+
+@ON_POSTGRESQL
+def test_a_write_that_outlasts_the_job_counts_although_another_has_failed(pool, stage, session,
+                                                                          caplog):
+    with pool.connection() as db:
+        with session.once("app", "a", 1):
+            db.execute(INSERT, [1])
+            with pytest.raises(psycopg.DataError):
+                write(pool, "x")
+        stage.due("a")
+        assert not caplog.messages
+    stage.done("a")
+    assert [record.fence["event"] for record in caplog.records] == ["done-despite-failure"]
