@@ -58,13 +58,22 @@ function shards(value, most = 4096) {
   throw new RangeError(`shards must be an integer from 1 to ${most}, not ${inspect(value)}`);
 }
 
-/** @type {(name: string, value: any) => bigint} */
-function integer(name, value) {
-  if (name === 'tick' && value instanceof Date) value = Math.floor(value.getTime() / 1000);
+/** @type {(name: string, value: any, forms?: string) => bigint} */
+function integer(name, value, forms = 'an integer') {
   if (Number.isSafeInteger(value)) return BigInt(value);
   if (typeof value === 'bigint' && BigInt.asIntN(64, value) === value) return value;
-  throw new TypeError(`${name} must be an integer${name === 'tick' ? ' or a valid Date' : ''},`
-    + ` not ${inspect(value)}`);
+  throw new TypeError(`${name} must be ${forms}, not ${inspect(value)}`);
+}
+
+/** The other clients read the same dates: see regress/conformance/vectors/ticks.json. */
+function tick(/** @type {unknown} */ value) {
+  const isDay = typeof value === 'string' && /^\d{4}-\d\d-\d\d$/.test(value);
+  const time = isDay ? new Date(`${value}T00:00:00Z`) : value;
+  // JavaScript reads February 30 as a day of March.
+  const isValid = time instanceof Date && !Number.isNaN(time.getTime())
+    && (!isDay || time.toISOString().startsWith(value));
+  return isValid ? BigInt(Math.floor(time.getTime() / 1000))
+    : integer('tick', value, "an integer or a valid Date, or a date such as '2027-01-31'");
 }
 
 /** In milliseconds, or NaN if it is no duration. @param {unknown} value */
@@ -173,5 +182,5 @@ function optionsAndWork([first, second], needsWork = false) {
 
 module.exports = {
   SESSION, integer, key, names, notGenerator, options, optionsAndWork, period, shards, shortText,
-  timeout,
+  tick, timeout,
 };

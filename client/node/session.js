@@ -56,7 +56,7 @@ class Session {
     const given = check.options(options, 'wait', 'maxHold', 'signal', 'minInterval', 'onOvertaken');
     this.#doubtInterval(lease, /** @type {any} */ (options)?.minInterval);
     const none = given.minInterval && (tick ?? null) === null;
-    const job = new Job(lease, none ? null : check.integer('tick', tick), given);
+    const job = new Job(lease, none ? null : check.tick(tick), given);
     return this.#own(lease, { ...given, job }, work);
   }
 

@@ -5,6 +5,7 @@ const { after } = require('../clock');
 const { SQL, isTrue, portable } = require('../connection/statements');
 const { SetupError } = require('../errors');
 const older = require('./older_jobs');
+const { scopes } = require('./scope');
 /** @import { Query, Sql } from '../connection/statements' */
 
 /**
@@ -35,8 +36,8 @@ class Job {
   token = '';
   /** Those that granted the key, even if the server is upgraded afterwards. */
   #calls = current;
-  /** @type {bigint | undefined} */
-  #overtakenBy;
+  /** The answer that the job is not due. @type {{state: string, tick: any} | undefined} */
+  #notDue;
   #onOvertaken;
 
   /**
@@ -47,10 +48,10 @@ class Job {
     this.lease = lease;
     this.tick = tick;
     this.minInterval = minInterval === undefined ? null : Math.ceil(minInterval);
-    this.#onOvertaken = onOvertaken ?? ((/** @type {bigint} */ stored) =>
-      lease.session.logger.warn('overtaken',
-        `skipped tick ${tick} of ${lease}, because tick ${stored} is done`, { subject: lease }));
+    this.#onOvertaken = onOvertaken;
   }
+
+  toString() { return `${this.tick === null ? 'the run' : `tick ${this.tick}`} of ${this.lease}`; }
 
   /** Returns the campaign's answer, or null if the job is not due. @param {Poll} poll */
   async poll(poll) {
@@ -62,13 +63,33 @@ class Job {
     if (!this.lease.epoch) this.#calls = calls.hasOnce ? current : older;
     const { state, run, tick, ...answer } = await this.#calls.once(this, poll);
     this.token = run;
-    if (state === 'overtaken') this.#overtakenBy = BigInt(tick);
-    return state === 'done' || state === 'overtaken' ? null : answer;
+    if (state !== 'done' && state !== 'overtaken') return answer;
+    this.#notDue = { state, tick };
+    return null;
   }
 
   /** Reports a run that was not due. */
   async skip() {
-    if (this.#overtakenBy !== undefined) await this.#onOvertaken(this.#overtakenBy);
+    if (!this.#notDue) return;
+    const { state, tick } = this.#notDue;
+    if (state === 'done') {
+      return this.logSkip(this.minInterval === null || this.tick !== null && `${this.tick}` === tick
+        ? 'it is done' : `it last ran less than ${this.minInterval / 1000} s ago`);
+    }
+    this.logSkip(`the later tick ${tick} is done`, this.#onOvertaken ? 'skipped' : 'overtaken');
+    await this.#onOvertaken?.(BigInt(tick));
+  }
+
+  /**
+   * A skip inside the work of the same key is a warning, because it is likely to recur each time.
+   * @param {string} reason @param {'skipped' | 'overtaken'} event
+   */
+  logSkip(reason, event = 'skipped') {
+    const { lease } = this;
+    const isNested = scopes().some((outer) => `${outer.lease}` === `${lease}` && !outer.lease.loss);
+    const advice = isNested ? '; the caller itself holds this key, so give the job its own' : '';
+    lease.session.logger[isNested || event === 'overtaken' ? 'warn' : 'info'](event,
+      `skipped ${this}, because ${reason}${advice}`, { subject: lease });
   }
 
   /** Asserts the key, and gives `[steps, xid]`. @param {Query} query @param {string[]} sent */

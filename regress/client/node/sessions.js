@@ -310,7 +310,7 @@ test('bad arguments of a session are named', async (t) => {
     [() => mine.acquire('app', 1, { lease: 500 }), /no option lease; use wait/],
     [() => mine.acquire('app', 1, { maxHold: -1 }), /maxHold must be/],
     [() => mine.claim('app', 1, 1.5), /epoch must be an integer/],
-    [() => mine.once('app', 1, '2026-01-01', () => {}), /tick must be an integer or a valid Date/],
+    [() => mine.once('app', 1, '1 January', () => {}), /tick must be an integer or a valid Date/],
     [() => mine.once('app', 1, new Date(NaN), () => {}), /tick must be/],
     [() => mine.once('app', 1, null, () => {}), /tick must be/],
     [() => mine.once('app', 1, { min_interval: '1h' }, () => {}), /or the option minInterval/],
