@@ -22,21 +22,8 @@ const clients = new WeakMap();
 const pools = new WeakMap();
 const ignore = () => {};
 
-/**
- * Makes the ends of those blocks wait until the result is called.
- * @param {Block[]} blocks @param {number} at when the application asked, by `Block.clock`
- */
-function track(blocks, at = Block.clock) {
-  let done = ignore;
-  const call = blocks.length > 0 && new Promise((resolve) => { done = () => resolve(null); });
-  if (call) for (const block of blocks) if (at < block.endedAt) block.track(call);
-  return done;
-}
-
 class HookedClient {
   #connection; #emit;
-  /** When the checkout was asked for, while its callback runs, as that of `pool.query` does. */
-  #askedAt = Infinity;
 
   /** @param {any} client @param {Settings} settings */
   constructor(client, settings) {
@@ -50,8 +37,12 @@ class HookedClient {
     });
     const end = replaceMethod(client, 'end', (/** @type {unknown} */ given) => {
       const callback = bound(given), { queue } = this.#connection;
-      if (!client.pipeline || queue.idle) return end(callback);
-      const ended = queue.run(() => this.#connection.settle()).then(() => end(callback));
+      const close = () => {
+        this.#connection.giveUp();
+        return end(callback);
+      };
+      if (!client.pipeline || queue.idle) return close();
+      const ended = queue.run(() => this.#connection.settle()).then(close);
       return callback ? undefined : ended;
     });
     client[WRAPPED] = true;
@@ -72,10 +63,9 @@ class HookedClient {
     if (isOfPlainPool && !taken.has(client)) throw new SetupError(OF_PLAIN_POOL);
     if (!isNeeded || (words[0] ?? null) === null) return connection.query(...words);
 
-    const query = queryFor(connection, words), at = Math.min(this.#askedAt, Block.clock);
-    const done = track(blocks, at);
+    const query = queryFor(connection, words), done = Block.track(blocks);
     const call = new HookedCall(connection, query,
-      { blocks, unfenced, requireOwner, at, check: () => requireExtension(pool) });
+      { blocks, unfenced, requireOwner, check: () => requireExtension(pool) });
     // pg's own timer starts only when the statement has had its turn.
     const timeout = words[0].query_timeout || client.connectionParameters?.query_timeout;
     const timer = timeout
@@ -107,7 +97,7 @@ class HookedClient {
     if (connection.hear(event)) {
       const blocks = [...connection.transactions.values()].flatMap((one) => one.blocks);
       const explained = this.#enqueue(() => afterBreak(connection)), { lentTo } = connection;
-      explained.then(track([...blocks, ...connection.begunIn]));
+      explained.then(Block.track([...blocks, ...connection.begunIn]));
       if (event === 'error' && lentTo) {
         explained.then(() => process.nextTick(() => this.#tellBorrower(lentTo, blocks, words[0])));
       }
@@ -137,8 +127,8 @@ class HookedClient {
     outside(() => this.#emit('error', error));
   }
 
-  /** @param {Block[]} blocks @param {number} askedAt @param {() => void} borrow */
-  lend(blocks, askedAt, borrow) {
+  /** @param {Block[]} blocks that were current at the checkout */
+  lend(blocks) {
     const connection = this.#connection, { client } = connection, { release } = client;
     let isReleased = false;
     client.release = (/** @type {unknown} */ error) => {
@@ -150,12 +140,6 @@ class HookedClient {
       return outside(() => release(error));  // the pool may open a socket for the next caller
     };
     connection.lend(blocks);
-    this.#askedAt = askedAt;
-    try {
-      borrow();
-    } finally {
-      this.#askedAt = Infinity;
-    }
   }
 
   /** Rolls back an owner's open transaction. The next borrower's statements wait behind that. */
@@ -164,11 +148,12 @@ class HookedClient {
     connection.takeBack();
     if (connection.queue.idle && !connection.hasOwnedTransaction) return;
     const rollback = new HookedCall(connection, queryFor(connection, ['ROLLBACK', ignore]),
-      { blocks: [], unfenced: true, at: Block.clock });
+      { blocks: [], unfenced: true });
     this.#enqueue(async () => {
+      connection.giveUp();
       if (connection.hasOwnedTransaction) await rollback.run();
       connection.leaveBlocks();  // the pool may be closing the client instead
-    }).then(track(connection.begunIn));
+    }).then(Block.track(connection.begunIn));
   }
 }
 
@@ -207,19 +192,20 @@ function hookPool(pool, { requireOwner }) {
 
   /** @param {(error: unknown, client?: any, release?: Function) => void} borrower */
   function checkOut(borrower) {
-    const probe = clientForProbe(), { blocks } = currentBlocks(), askedAt = Block.clock;
+    const probe = clientForProbe(), { blocks } = currentBlocks();
     if (probe) return borrower(undefined, probe, probe.release);
-    const done = track(blocks);
+    const done = Block.track(blocks);
     // A full pool calls back in the context of whoever has released a client.
     const lend = bound((/** @type {unknown} */ error, /** @type {any} */ client) => {
       done();
       if (error) {
-        for (const { ownership } of blocks) ownership.steps?.fail();
+        for (const { ownership } of blocks) ownership.steps?.fail('hooked', error);
         return borrower(error, undefined, ignore);
       }
       const hooked = adopt(client);
       hooked.settings = settings;
-      hooked.lend(blocks, askedAt, () => borrower(undefined, client, client.release));
+      hooked.lend(blocks);
+      borrower(undefined, client, client.release);
     });
     outside(() => connect(lend));
   }

@@ -5,7 +5,7 @@ const { EventEmitter } = require('node:events');
 const { setImmediate } = require('node:timers');
 const { enclosing, storage } = require('../current');
 const { SetupError } = require('../errors');
-const { currentBlocks } = require('./current_block');
+const { Block, currentBlocks } = require('./current_block');
 
 const USAGE = 'new PrismaClient({ adapter: new PrismaPg(followOwner(new pg.Pool())) })'
   + '.$extends(prismaExtension)';
@@ -66,14 +66,21 @@ function extend(client, probed) {
     query: {
       /** @param {{args: unknown, query: (args: unknown) => unknown}} call */
       async $allOperations({ args, query }) {
-        const isOwned = currentBlocks().blocks.length > 0;
-        if (isOwned) await (probed.passed ??= probe(extended));
-        if (isOwned || storage.getStore() || openTurns > 0) await nextTurn();
+        const { blocks } = currentBlocks(), isOwned = blocks.length > 0;
+        // A block's end must wait for these delays, during which the pool sees nothing. It must not
+        // wait for the whole call, which never ends if another call of its batch is invalid.
+        const done = Block.track(blocks);
+        try {
+          if (isOwned) await (probed.passed ??= probe(extended));
+          if (isOwned || storage.getStore() || openTurns > 0) await nextTurn();
+        } finally {
+          done();
+        }
         try {
           return await query(args);
         } catch (/** @type {any} */ error) {
           // Prisma keeps only the code and the message of an error that it does not know.
-          if (/^ZF/.test(error?.code)) error.cause ??= currentBlocks().blocks.at(-1)?.refusal;
+          if (/^ZF/.test(error?.code)) error.cause ??= blocks.at(-1)?.refusal;
           throw error;
         }
       },

@@ -24,8 +24,7 @@ const rolledBack = () => ({ command: 'ROLLBACK', rowCount: null, rows: [], field
 /**
  * @typedef {object} Caller
  * @property {Block[]} blocks were current at the call, or at the client's checkout
- * @property {boolean} unfenced @property {number} at the time of the call, by `Block.clock`
- * @property {boolean} [requireOwner]
+ * @property {boolean} unfenced @property {boolean} [requireOwner]
  * @property {() => void} [check] throws if the pool is not set up for owners
  */
 
@@ -63,7 +62,7 @@ class HookedCall {
     if (query.isOver && this.#kind !== 'rollback') return;
     // A client that has failed to connect would accept the statement, and never answer.
     if (!connection.client.getTransactionStatus()) {
-      for (const { ownership } of blocks) ownership.steps?.fail();
+      for (const { ownership } of blocks) ownership.steps?.fail('hooked');
       return query.answer(new Error('Connection terminated'));
     }
     const begunIn = unfenced && blocks.length === 0 ? [] : connection.begunIn;
@@ -71,14 +70,15 @@ class HookedCall {
     this.#blocks = all.filter((block) => !all.some((other) => other.replaces(block)));
     const isOwned = all.length > 0 || connection.hasOwnedTransaction;
     const wasIdle = connection.status === 'I', unwatch = this.#cutAtLoss();
-    let error, result;
+    let error, result, changedRows = false;
     try {
       await this.#before(isOwned);
       this.onSend();
       if (!query.isOver || this.#kind === 'rollback') {
-        result = await query.send((thrown) => this.#explainAtOnce(thrown));
+        ({ result, changedRows } = await connection.readingTags(
+          () => query.send((thrown) => this.#explainAtOnce(thrown))));
       }
-      await this.#after();
+      await this.#after(changedRows);
     } catch (thrown) {
       error = await this.#afterError(thrown);
       // The library would report this error instead of the one that made it roll back.
@@ -135,12 +135,7 @@ class HookedCall {
   }
 
   /** @param {(Block | HookedTransaction)[]} parties */
-  #require(parties) {
-    for (const one of parties) {
-      const refusal = one.objection(this.#caller.at);
-      if (refusal) throw refusal;
-    }
-  }
+  #require(parties) { for (const one of parties) one.require(); }
 
   async #beforeStatement() {
     const kind = this.#kind, isIdle = this.#connection.status === 'I';
@@ -182,11 +177,13 @@ class HookedCall {
     for (const one of this.#ending = ending) await one.beforeRollback();
   }
 
-  async #after() {
+  /** @param {boolean} changedRows */
+  async #after(changedRows) {
     const connection = this.#connection;
     if (this.#query.isOver && !this.#query.streams && this.#kind !== 'rollback') {
       throw new FenceError('the caller has been told of a timeout');
     }
+    for (const one of this.#transactions) one.afterSuccess(changedRows);
     if (this.#isAutocommit) await this.#beforeCommit();
     if (this.#isAutocommit && connection.status !== 'I') await connection.send(SQL.commit);
     if (this.#sendsCommit) for (const one of this.#ending) one.afterCommit();
@@ -194,6 +191,9 @@ class HookedCall {
       if (this.#kind === 'savepoint') one.afterSavepoint(this.#savepoint);
       if (this.#kind === 'release') one.afterRelease(this.#savepoint);
     }
+    // A task that has outlived its block can still send BEGIN and ROLLBACK, but is no progress.
+    const working = [...this.#blocks.filter((block) => !block.hasEnded), ...this.#transactions];
+    for (const { lease } of working) lease.stallWatch.note();
   }
 
   /** Returns what the application gets. @param {any} error */
@@ -208,7 +208,7 @@ class HookedCall {
     }
     await connection.settle();
     if (kind !== 'rollback' && kind !== 'rollback_to') {
-      for (const { steps } of this.#unasserted) steps?.fail();
+      for (const { steps } of this.#unasserted) steps?.fail('hooked', error);
     }
     for (const one of this.#transactions) one.afterError(error);
     if (this.#isAutocommit || kind === 'commit') {
@@ -221,7 +221,7 @@ class HookedCall {
       && await lossOf([...this.#blocks, ...this.#transactions.filter((one) => !one.isReadOnly)]);
     const explained = loss ? this.#sendsCommit ? inDoubt(loss) : loss : this.#explainAtOnce(error);
     if (!(explained instanceof Refused)) return explained;
-    remember(connection, this.#blocks, explained, this.#caller.at);
+    remember(connection, this.#blocks, explained);
     // MikroORM throws its own class, with a copy of the members. So the cause says what it was.
     return Object.assign(new Refused(explained.message, { cause: explained }), explained);
   }
@@ -260,13 +260,12 @@ async function lossOf(owners) {
  * Notes a refusal in the lost owner's block and in the blocks inside it. The enclosing blocks do
  * not get it, because their work may handle it.
  * @param {HookedConnection} connection @param {Block[]} blocks @param {Refused} refusal
- * @param {number} [at]
  */
-function remember(connection, blocks, refusal, at) {
-  const first = blocks.findIndex((block) => block.objection(at));
+function remember(connection, blocks, refusal) {
+  const first = blocks.findIndex((block) => block.objection());
   for (const block of first < 0 ? [] : blocks.slice(first)) {
     const copy = Object.assign(refusalFor(refusal), { inDoubt: refusal.inDoubt });
-    if (block.lease.loss || !block.objection(at)) block.noteRefusal(copy);
+    block.noteRefusal(copy);
     connection.transactions.get(block.ownership)?.noteRefusal(copy);
   }
 }
@@ -280,7 +279,7 @@ async function afterBreak(connection) {
   const loss = await lossOf(transactions);
   connection.leaveBlocks();
   for (const one of transactions) {
-    if (loss) remember(connection, one.blocks, loss, 0);
+    if (loss) remember(connection, one.blocks, loss);
     await one.abandon(loss);
   }
 }

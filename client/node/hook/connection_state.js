@@ -16,6 +16,9 @@ const { Queue } = require('../connection/queue');
  * @typedef {'sound' | 'overdue' | 'cut' | 'broken'} Health
  */
 
+/** Matches the command tag of a statement that has changed at least one row. */
+const CHANGED_ROWS = /^(INSERT \d+|UPDATE|DELETE|MERGE) [1-9]/;
+
 class HookedConnection {
   /** While it is busy, every call waits here, or one could slip into another's transaction. */
   queue = new Queue();
@@ -57,6 +60,9 @@ class HookedConnection {
 
   takeBack() { this.#lentTo = null; }
 
+  /** The application releases or closes the client, which ends any transaction that is open. */
+  giveUp() { if (!this.isBroken) for (const one of this.transactions.values()) one.giveUp(); }
+
   /**
    * Notes what a call has done to the transaction.
    * @param {boolean} isOwned @param {Block[] | null} beganIn is null unless the call can begin one
@@ -93,6 +99,20 @@ class HookedConnection {
       await new Promise((resolve) => { this.#wake = () => resolve(null); });
     }
     if (this.#health === 'overdue') this.#health = 'sound';
+  }
+
+  /**
+   * Calls `send`, and also tells whether its statements have changed rows. The command tags are
+   * read from the connection, because the result of a cursor or a pg.Query does not pass the hook.
+   * @param {() => Promise<unknown>} send
+   */
+  async readingTags(send) {
+    const { connection } = this.client;
+    let changedRows = false;
+    const hear = (/** @type {any} */ { text }) => { changedRows ||= CHANGED_ROWS.test(text); };
+    connection.on('commandComplete', hear);
+    const result = await send().finally(() => connection.off('commandComplete', hear));
+    return { result, changedRows };
   }
 
   /**

@@ -1,7 +1,8 @@
 'use strict';
 // A block: the work in which an owner is current.
-const { pause } = require('../clock');
-const { enclosing } = require('../current');
+const { setImmediate: nextTurn } = require('node:timers/promises');
+const { now, pause } = require('../clock');
+const { enclosing, hooks } = require('../current');
 const { Refused, escape } = require('../errors');
 const { inside } = require('../lease/scope');
 /** @import { FenceError } from '../errors' */
@@ -11,15 +12,16 @@ const { inside } = require('../lease/scope');
 const refusalFor = (loss) => new Refused(loss.message, loss);
 
 class Block {
-  /** How many blocks have ended. It tells whether a call was made before the end of one. */
-  static clock = 0;
-  endedAt = Infinity;
-  /** The hooked connections whose open transaction began in this block. @type {Set<object>} */
+  /** The hooked connections whose open transaction began here. @type {Set<{status: string}>} */
   begun = new Set();
+  #hasEnded = false;
+  #hasWarned = false;
   /** @type {Refused | undefined} */
   #refusal;
-  /** The calls and checkouts on hooked clients that are under way. @type {Set<Promise<unknown>>} */
-  #calls = new Set();
+  /** How many calls and checkouts on hooked clients have started, and how many have ended. */
+  #calls = { started: 0, ended: 0 };
+  /** It is aborted when no call is pending any more. @type {AbortController | undefined} */
+  #idle;
 
   /** @param {Ownership} ownership @param {any} owner what the work gets */
   constructor(ownership, owner) {
@@ -28,30 +30,55 @@ class Block {
     this.owner = owner;
   }
 
+  get hasEnded() { return this.#hasEnded; }
+
   /** The first refusal by a hooked client. The block throws it even if its work has caught it. */
   get refusal() { return this.#refusal; }
 
   /** @param {Refused} refusal */
-  noteRefusal(refusal) { this.#refusal ??= refusal; }
+  noteRefusal(refusal) { if (!this.#hasEnded || this.lease.loss) this.#refusal ??= refusal; }
 
   /** An ended block goes on refusing its tasks, until they own its key anew. @param {any} other */
   replaces(other) {
-    return other.endedAt < this.endedAt && other.lease.key === this.lease.key
+    return other.hasEnded && !this.#hasEnded && other.lease.key === this.lease.key
       && other.lease.namespace === this.lease.namespace;
   }
 
-  /** Gives the refusal for a call that was made at that time, or null if it may go on. */
-  objection(at = Block.clock) {
+  get #isLate() { return this.#hasEnded && this.lease.state !== 'lost'; }
+
+  /** Gives the refusal for a statement in this block, or null if it may be sent. */
+  objection() {
     const { lease } = this, { loss } = lease;
-    if (at < this.endedAt || lease.state === 'lost') return loss && refusalFor(loss);
+    if (!this.#isLate) return loss && refusalFor(loss);
     return new Refused(`the block of ${lease} has ended; await this work inside the block, or start`
       + ' it in unfenced()');
   }
 
-  /** Makes the block's end wait for a call. @param {Promise<unknown>} call never rejects */
-  track(call) {
-    this.#calls.add(call);
-    call.then(() => this.#calls.delete(call));
+  /** Throws the objection. A late statement is also logged, because often nothing awaits it. */
+  require() {
+    const refusal = this.objection();
+    if (!refusal) return;
+    if (this.#isLate) this.#warnOnce(`refused a statement, because ${refusal.message}`);
+    throw refusal;
+  }
+
+  /** @param {string} message */
+  #warnOnce(message) {
+    const { lease } = this;
+    if (!this.#hasWarned) lease.session.logger.warn('left-open', message, { subject: lease });
+    this.#hasWarned = true;
+  }
+
+  /** Makes the ends of those blocks wait until the result is called. @param {Block[]} blocks */
+  static track(blocks) {
+    let pending = [...blocks];
+    for (const block of pending) block.#calls.started += 1;
+    return () => {
+      for (const block of pending) {
+        if (++block.#calls.ended === block.#calls.started) block.#idle?.abort();
+      }
+      pending = [];
+    };
   }
 
   /** @type {<T>(work: (owner: any) => T) => Promise<Awaited<T>>} */
@@ -68,19 +95,34 @@ class Block {
     return result;
   }
 
-  async #end() {
-    const { lease, ownership } = this;
-    this.endedAt = ++Block.clock;
-    if (this.#calls.size > 0) {
-      const ended = new AbortController();
-      // The checkout of `pool.query` is followed by its statement.
-      Promise.all(this.#calls).then(() => Promise.all(this.#calls)).then(() => ended.abort());
-      await pause(lease.session.deadline, ended.signal);
+  /**
+   * Waits for the calls that the work has not awaited, and returns false if they go on until the
+   * deadline. A library may need two turns of the event loop to get from one call to its next.
+   */
+  async #awaitCalls() {
+    const calls = this.#calls;
+    for (const end = now() + this.lease.session.deadline; now() < end;) {
+      if (calls.ended < calls.started) {
+        await pause(end - now(), (this.#idle = new AbortController()).signal);
+      }
+      const { ended } = calls;
+      await nextTurn();
+      await nextTurn();
+      if (calls.started === ended) return true;
     }
-    if (this.#calls.size === 0 && this.begun.size === 0) return;
-    lease.session.logger.warn('left-open', `ended the block of ${lease}, which has not awaited a`
-      + ' statement or transaction that is still open', { subject: lease });
-    ownership.steps?.fail();
+    return false;
+  }
+
+  async #end() {
+    const { lease, ownership } = this, isQuiet = !hooks.installed || await this.#awaitCalls();
+    this.#hasEnded = true;
+    if (isQuiet && this.begun.size === 0) return;
+    this.#warnOnce(`ended the block of ${lease}, which has not awaited a statement or transaction`
+      + ' that is still open');
+    // The work has seen the error of an aborted transaction, which makes that an ordinary failure.
+    if (!isQuiet || [...this.begun].some(({ status }) => status !== 'E')) {
+      ownership.steps?.fail('left-open');
+    }
     for (const one of ownership.hooked) {
       if (one.belongsTo(this)) await one.abandon(this.objection());
     }

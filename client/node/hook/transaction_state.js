@@ -2,10 +2,12 @@
 // One current owner's part in one transaction of a hooked client.
 const { SQL, asQuery, isTrue } = require('../connection/statements');
 const { Refused, SetupError, refusalIn } = require('../errors');
-const { mark, notDone, verdictOf } = require('../transaction/job_verdict');
+const { WHY_NOT, logDone, logNotDone, mark, notDone, verdictOf } =
+  require('../transaction/job_verdict');
 const { refusalFor } = require('./current_block');
 /** @import { Sql } from '../connection/statements' */
 /** @import { Earlier } from '../transaction/job_steps' */
+/** @import { Verdict } from '../transaction/job_verdict' */
 /** @import { Ownership } from '../transaction/ownership' */
 /** @import { HookedConnection } from './connection_state' */
 /** @import { Block } from './current_block' */
@@ -26,19 +28,25 @@ class HookedTransaction {
   #state = /** @type {State} */ ('unasserted');
   #connection; #isAutocommit;
   #pid = ''; #xid = ''; #step = '';
-  /** The savepoints that are newer than the assertion. @type {(string | undefined)[]} */
+  /** An INSERT, UPDATE, DELETE or MERGE has changed rows, and no savepoint has undone that. */
+  #changedRows = false;
+  /** The savepoints since the assertion. @type {{name?: string, changedRows: boolean}[]} */
   #savepoints = [];
   #statements = 0;
   /** The code of the error, if the first statement or its COMMIT has failed. */
   #firstError = '';
+  /** The first error since the last successful statement. @type {unknown} */
+  #error;
+  /** The application has released or closed the client without ending the transaction. */
+  #isGivenUp = false;
   /** Why the transaction must not commit. @type {Refused | null | undefined} */
   #refusal;
   /** What the job's record held at the assertion, but for open steps. @type {Earlier} */
-  #earlier = { steps: [] };
-  /** Whether the commit makes up for the earlier failures of the job. */
-  #makesUp = true;
-  /** Whether the commit is to mark the job, because the transaction has outlasted the work. */
-  #marksJob = false;
+  #earlier = { steps: [], failures: [] };
+  /** Whether it is known to have written, so that its commit makes up for failures. */
+  #makesUp = false;
+  /** It is set while the commit is to mark the job. @type {Verdict | undefined} */
+  #verdict;
 
   /**
    * @param {HookedConnection} connection @param {Ownership} ownership
@@ -57,7 +65,7 @@ class HookedTransaction {
 
   get xid() { return this.#xid; }
   get isReadOnly() { return this.#state === 'read-only'; }
-  get isEnding() { return this.#state === 'committing' || this.#state === 'rolling-back'; }
+  get #isEnding() { return this.#state === 'committing' || this.#state === 'rolling-back'; }
 
   /** A read-only or abandoned transaction keeps its state until it ends. @param {State} state */
   #enter(state) {
@@ -101,11 +109,11 @@ class HookedTransaction {
     return block.begun.has(this.#connection) || this.#isAutocommit && this.blocks.includes(block);
   }
 
-  /** Gives the refusal for the commit, or null if the transaction may commit. */
-  objection() {
+  /** Throws a refusal unless the transaction may commit. */
+  require() {
     const loss = this.#refusal
       ?? (this.isReadOnly || this.ownership.isOutlasted ? null : this.lease.loss);
-    return loss && refusalFor(loss);
+    if (loss) throw refusalFor(loss);
   }
 
   /** @param {Refused} refusal of a statement, which the commit is to get too */
@@ -113,65 +121,123 @@ class HookedTransaction {
 
   beforeStatement() { this.#statements += 1; }
 
+  /** @param {boolean} changedRows by the command tags of the statement that has succeeded */
+  afterSuccess(changedRows) {
+    this.#changedRows ||= changedRows;
+    this.#error = undefined;
+  }
+
   /** @param {any} error of a statement or of the commit */
-  afterError(error) { if (this.#statements === 1) this.#firstError ||= `${error?.code}`; }
+  afterError(error) {
+    this.#error ??= error;
+    if (this.#statements === 1) this.#firstError ||= `${error?.code}`;
+  }
 
   /** @param {string} [name] */
-  afterSavepoint(name) { this.#savepoints.push(name); }
+  afterSavepoint(name) { this.#savepoints.push({ name, changedRows: this.#changedRows }); }
 
   /** @param {string} [name] */
-  afterRelease(name) { this.#savepoints.length = Math.max(this.#savepoints.lastIndexOf(name), 0); }
+  afterRelease(name) { if (this.#dropSavepointsAfter(name)) this.#savepoints.pop(); }
 
   /** Returns false if a rollback to that savepoint undoes the assertion. @param {string} [name] */
   returnTo(name) {
-    this.#savepoints.length = this.#savepoints.lastIndexOf(name) + 1;
-    return this.#savepoints.length > 0;
+    const savepoint = this.#dropSavepointsAfter(name);
+    if (savepoint) this.#changedRows = savepoint.changedRows;
+    return Boolean(savepoint);
   }
 
-  /** @param {(sql: Sql, values: unknown[]) => Promise<{rows: any[][]}>} ask */
-  async hasWritten(ask = this.#connection.send) {
+  /** Gives the savepoint itself, unless it is older than the assertion. @param {string} [name] */
+  #dropSavepointsAfter(name) {
+    this.#savepoints.length = this.#savepoints.map((one) => one.name).lastIndexOf(name) + 1;
+    return this.#savepoints.at(-1);
+  }
+
+  giveUp() { this.#isGivenUp = true; }
+
+  /** @typedef {(sql: Sql, values: unknown[]) => Promise<{rows: any[][]}>} Ask */
+
+  /** Whether it has tried to write. Its locks tell if no command tag has. @param {Ask} ask */
+  async #hasWritten(ask = this.#connection.send) {
     // A first statement that violates a constraint is the usual way to find out that a row exists.
     if (this.#statements === 1 && this.#firstError.startsWith('23')) return false;
     // An aborted transaction has lost the locks that would tell.
-    return this.#connection.status !== 'T'
+    return this.#changedRows || this.#connection.status !== 'T'
       || isTrue((await ask(SQL.hasWritten, [this.#pid])).rows[0][0]);
   }
 
-  /** Leaves the job's mark to the commit. Returns false if the job cannot be done that way. */
+  #fail() {
+    // Work that has seen an error has not merely forgotten its COMMIT.
+    this.#steps?.fail(this.#isGivenUp && !this.#error ? 'given-up' : 'hooked', this.#error);
+  }
+
+  /**
+   * Whether the job depends on this transaction, which is still open at the end of the work. An
+   * aborted one does not wait for its rollback to count as a failure.
+   * @param {Ask} ask
+   */
+  async decidesJob(ask) {
+    if (this.#isEnding) return true;
+    if (this.#connection.status !== 'E') return await this.#hasWritten(ask) || this.#isEnding;
+    if (await this.#hasWritten(ask)) this.#fail();
+    return false;
+  }
+
+  /** Leaves the job's mark to the commit, or throws if the job cannot be done that way. */
   takeMark() {
     const { steps } = this.ownership;
-    this.#steps?.noteCommit(this.#step, this.#earlier);
-    return this.#marksJob = !this.isEnding && this.#connection.status === 'T'
-      && Boolean(steps && (steps.needsFinish || verdictOf(steps).mayMark));
+    const canCommit = !this.#isEnding && this.#connection.status === 'T';
+    if (!steps || !canCommit) throw notDone(WHY_NOT.leftOpen);
+    this.#steps?.noteCommit(this.#step, this.#earlier, true);
+    const verdict = verdictOf(steps, this.#changedRows);
+    // The application may have called `finish` in this transaction, which only its commit shows.
+    if (!verdict.mayMark && !steps.needsFinish) throw notDone(verdict.whyNot);
+    this.#verdict = verdict;
+  }
+
+  /** Warns if the commit, which will now not happen, was to mark the job. */
+  #dropMark() {
+    const { steps } = this.ownership;
+    const inDoubt = this.#state === 'committing' && this.#connection.isBroken;
+    if (steps && this.#verdict) logNotDone(steps, inDoubt);
+    this.#verdict = undefined;
   }
 
   async beforeCommit() {
     const { steps } = this.ownership;
     this.#enter('committing');
-    if (steps && this.#marksJob) {
-      const verdict = verdictOf(steps), query = asQuery(this.#connection.send);
-      if (!await mark(steps, verdict, query)) throw notDone(verdict.whyNot);
-    } else if (this.#steps?.mayKeepDue(this.#earlier)) {
-      this.#makesUp = await this.hasWritten();
+    if (steps && this.#verdict) {
+      // Since the end of the work, a rollback to a savepoint may have undone the write.
+      const verdict = this.#verdict = verdictOf(steps, this.#changedRows);
+      if (await mark(steps, verdict, asQuery(this.#connection.send))) return;
+      throw notDone(verdict.whyNot);
     }
+    this.#makesUp = this.#changedRows
+      || Boolean(this.#steps?.mayKeepDue(this.#earlier)) && await this.#hasWritten();
   }
 
   afterCommit() {
-    this.lease.stallWatch.note();
-    if (this.#makesUp) this.#steps?.noteCommit(this.#step, this.#earlier);
+    const { steps } = this.ownership;
+    if (steps && this.#verdict) logDone(steps, this.#verdict);
+    this.#steps?.noteCommit(this.#step, this.#earlier, this.#makesUp);
+    if (this.#changedRows) this.#steps?.noteCommittedWrite();
   }
 
   async beforeRollback() {
     const steps = this.#steps;
+    this.#dropMark();
     this.#enter('rolling-back');
-    if (!steps || steps.hasFailed && this.ownership.hooked.size === 1) return;
-    if (await this.hasWritten().catch(() => true)) steps.fail();
+    if (!steps) return;
+    // The question costs a round trip, and one more plain rollback would not change the verdict.
+    const addsNothing = steps.hasFailed && this.ownership.hooked.size === 1
+      && !this.#error && !this.#isGivenUp;
+    if (!addsNothing && await this.#hasWritten().catch(() => true)) this.#fail();
   }
 
   /** The transaction will not commit, so the key need not wait. @param {Refused | null} refusal */
   async abandon(refusal) {
     this.#refusal ??= refusal;
-    this.#steps?.fail();
+    this.#dropMark();
+    this.#fail();
     this.#enter('abandoned');
     await this.ownership.detach(this);
   }

@@ -5,41 +5,65 @@ const { after } = require('../clock');
 const { portable } = require('../connection/statements');
 /** @import { Query } from '../connection/statements' */
 
-/** @typedef {{steps: string[], failure?: object}} Earlier the record at some moment */
+/**
+ * Why a transaction of the job has failed.
+ * - `hooked`: the hook has seen an error, or the rollback of a write.
+ * - `unhooked`: `transaction`, `assertOn` or `wrap` has not got as far as its assertion.
+ * - `given-up`: a hooked client was released or closed inside a transaction that had written.
+ * - `left-open`: a hooked transaction or statement was still open at the end of its block.
+ * @typedef {'hooked' | 'unhooked' | 'given-up' | 'left-open'} Cause
+ * @typedef {{cause: Cause, sqlState?: string}} Failure
+ * @typedef {{steps: string[], failures: Failure[]}} Earlier the record at some moment
+ */
 
 class JobSteps {
   #needsFinish = false;
+  #hasCommittedWrite = false;
   /** @type {Set<string>} */
   #steps = new Set();
   /** The steps whose COMMIT a hook has seen. @type {Set<string>} */
   #committed = new Set();
-  /** The latest failure, until a later transaction makes up for it. @type {object | undefined} */
-  #failure;
+  /** The latest of each cause, until a transaction makes up for it. @type {Map<Cause, Failure>} */
+  #failures = new Map();
 
   /** @param {import('../lease/job').Job} job */
   constructor(job) { this.job = job; }
 
   /** Whether only the application's own call of `finish` can mark the job. */
   get needsFinish() { return this.#needsFinish; }
+  /** Whether a hook has seen a transaction change rows and commit. */
+  get hasCommittedWrite() { return this.#hasCommittedWrite; }
+  get hasFailed() { return this.#failures.size > 0; }
+
+  /** @param {Cause} cause */
+  failure(cause) { return this.#failures.get(cause); }
 
   requireFinish() { this.#needsFinish = true; }
 
-  get hasFailed() { return Boolean(this.#failure); }
+  noteCommittedWrite() { this.#hasCommittedWrite = true; }
 
-  fail() { this.#failure = {}; }
+  /** @param {Cause} cause @param {any} [error] */
+  fail(cause, error) {
+    // Only the server's errors have a severity. A code such as EPIPE looks like a SQLSTATE too.
+    const sqlState = error?.severity ? error.code : this.failure(cause)?.sqlState;
+    this.#failures.set(cause, { cause, sqlState });
+  }
 
   /** @returns {Earlier} */
-  soFar() { return { steps: [...this.#steps], failure: this.#failure }; }
+  soFar() { return { steps: [...this.#steps], failures: [...this.#failures.values()] }; }
 
   /** Whether something in that part of the record may keep the job due. @param {Earlier} earlier */
-  mayKeepDue({ steps, failure }) {
-    return Boolean(failure) && this.hasFailed
+  mayKeepDue({ steps, failures }) {
+    return failures.some((one) => this.failure(one.cause) === one
+        && !(one.cause === 'hooked' && this.#hasCommittedWrite))
       || steps.some((step) => this.#steps.has(step) && !this.#committed.has(step));
   }
 
   /** A failure that has happened since is another object, and so it stays. @param {Earlier} _ */
-  #forget({ steps, failure }) {
-    if (failure === this.#failure) this.#failure = undefined;
+  #forget({ steps, failures }) {
+    for (const one of failures) {
+      if (this.failure(one.cause) === one) this.#failures.delete(one.cause);
+    }
     for (const step of steps) {
       this.#steps.delete(step);
       this.#committed.delete(step);
@@ -47,11 +71,13 @@ class JobSteps {
   }
 
   /**
-   * Notes the commit of a hooked transaction.
-   * @param {string} step its own @param {Earlier} earlier what it makes up for
+   * Notes the commit of a hooked transaction. Its step stands for the committed steps before it.
+   * @param {string} step @param {Earlier} earlier the record at its assertion
+   * @param {boolean} hasWritten then it also makes up for all that had failed in that record
    */
-  noteCommit(step, earlier) {
-    this.#forget(earlier);
+  noteCommit(step, earlier, hasWritten) {
+    this.#forget(hasWritten ? earlier
+      : { steps: earlier.steps.filter((one) => this.#committed.has(one)), failures: [] });
     this.#steps.add(step);
     this.#committed.add(step);
   }
@@ -62,7 +88,7 @@ class JobSteps {
    * @param {Query} query
    */
   step(query) {
-    this.fail();
+    this.fail('unhooked');
     const sent = this.soFar();
     return after(this.job.step(query, sent.steps), (row) => {
       this.#forget(sent);

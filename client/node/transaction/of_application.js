@@ -159,7 +159,7 @@ class ApplicationTransactions {
   /** @param {unknown} db */
   assertOn(db) {
     const { lease, steps, own, hooked } = this.#owner;
-    steps?.fail();
+    steps?.fail('unhooked');
     const query = queryOn(lease, db), assert = () => assertKey(this.#owner, query);
     /** @param {string | undefined} xid */
     const remember = (xid) => {
@@ -180,7 +180,7 @@ class ApplicationTransactions {
       if (lease.session.calls.extension && !mayWrap(db)) return remember(await assert());
       const [xid] = await query(SQL.xid.pg, []);
       if (await assert() === xid) return remember(xid);
-      steps?.fail();
+      steps?.fail('unhooked');
       throw new SetupError('ZF012 configuration: an assertion needs an open transaction',
         { code: 'ZF012' });
     })();

@@ -64,7 +64,7 @@ class Transaction {
     this.watch = new EarlyEndWatch(connection);
     this.#giveBack = giveBack;
     owner.own?.add(this);
-    owner.steps?.fail();  // the assertion takes this back
+    owner.steps?.fail('unhooked');  // the assertion takes this back
     this.#lease.signal.addEventListener('abort', this.#cut);
   }
 

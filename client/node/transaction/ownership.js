@@ -11,7 +11,7 @@ const { noteReleaseInside, releasedInside } = require('../lease/release_queue');
 const { inside, refuseNesting, scopes } = require('../lease/scope');
 const { RELEASE_DEADLINE } = require('../timing');
 const { JobSteps } = require('./job_steps');
-const { mark, notDone, verdictOf } = require('./job_verdict');
+const { WHY_NOT, logDone, mark, notDone, verdictOf } = require('./job_verdict');
 const { ApplicationTransactions } = require('./of_application');
 const { Transaction } = require('./of_owner');
 /** @import { Query, Sql } from '../connection/statements' */
@@ -21,8 +21,8 @@ const { Transaction } = require('./of_owner');
 /**
  * What an ownership needs of a HookedTransaction, whose class lies in a higher folder.
  * @typedef {object} Hooked
- * @property {string} xid @property {boolean} isEnding @property {() => boolean} takeMark
- * @property {(ask: (sql: Sql, values: unknown[]) => Promise<any>) => Promise<boolean>} hasWritten
+ * @property {string} xid @property {() => void} takeMark
+ * @property {(ask: (sql: Sql, values: unknown[]) => Promise<any>) => Promise<boolean>} decidesJob
  * @property {(block: any) => boolean} belongsTo
  * @property {(refusal: Refused | null) => Promise<void>} abandon
  */
@@ -86,7 +86,7 @@ class Ownership {
     // Work that did not await a transaction may wait for `once` in it, which would never end.
     const timer = !limited ? undefined : setInterval(() => {
       if (seen && seen === this.#scope) {
-        this.lease.lose(notDone('a transaction of the job is still open'), 'released');
+        this.lease.lose(notDone(WHY_NOT.leftOpen), 'released');
       }
       seen = this.#scope;
     }, LEFT_OPEN);
@@ -193,9 +193,8 @@ class Ownership {
     if (steps) {
       const deciding = lease.loss ? [] : await this.#decidingTransactions();
       if (deciding.length === 0) await this.#markNow(steps, last?.query);
-      else if (deciding.length + open.length > 1 || !deciding[0].takeMark()) {
-        throw notDone(verdictOf(steps).whyNot);
-      }
+      else if (deciding.length + open.length === 1) deciding[0].takeMark();
+      else throw notDone(WHY_NOT.leftOpen);
     }
     if (last) await ofApplication.releaseIn(last);
     return Boolean(last);
@@ -207,8 +206,8 @@ class Ownership {
     for (const one of [...this.hooked]) {
       // The question goes through the session, because other code may be using the hooked client.
       const decides = this.ofApplication.includes(one.xid)
-        || await one.hasWritten((sql, values) => session.call(sql, values));
-      if (decides || one.isEnding) deciding.push(one);
+        || await one.decidesJob((sql, values) => session.call(sql, values));
+      if (decides) deciding.push(one);
     }
     return deciding;
   }
@@ -224,6 +223,7 @@ class Ownership {
       throw error instanceof ConnectionLost && !needsFinish ? inDoubt(error) : lease.note(error);
     }));
     if (!await mark(steps, verdict, inside ?? alone)) throw lease.loss ?? notDone(verdict.whyNot);
+    logDone(steps, verdict);
   }
 }
 

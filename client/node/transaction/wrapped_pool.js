@@ -127,7 +127,7 @@ function wrap(ownership, pool) {
     const connection = new Connection(() => pool.connect(), deadline, logger);
     // The pool may be full, so only the key's loss ends this wait.
     await unlessAborted(connection.open(Infinity), lease.signal).catch((error) => {
-      ownership.steps?.fail();
+      ownership.steps?.fail('unhooked');
       connection.close();
       throw error;
     });

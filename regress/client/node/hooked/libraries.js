@@ -4,6 +4,8 @@
 const { followOwner, prismaExtension } = require('fencedb');
 const pg = require('pg');
 
+let savepoints = 0;
+
 function onPool(options) {
   const pool = followOwner(new pg.Pool(options));
   return {
@@ -11,9 +13,9 @@ function onPool(options) {
     rows: async (db, text) => (await db.query(text)).rows,
     write: (db, n) => db.query('INSERT INTO note VALUES ($1)', [n]),
     async transaction(db, work) {
-      const client = db === pool ? await pool.connect() : db;
+      const client = db === pool ? await pool.connect() : db, name = `inner_${++savepoints}`;
       const [begin, commit, rollback] = db === pool ? ['BEGIN', 'COMMIT', 'ROLLBACK']
-        : ['SAVEPOINT inner_one', 'RELEASE inner_one', 'ROLLBACK TO inner_one'];
+        : [`SAVEPOINT ${name}`, `RELEASE ${name}`, `ROLLBACK TO ${name}`];
       try {
         await client.query(begin);
         await work(client);
@@ -71,9 +73,10 @@ const libraries = {
       write: (db, n) => db.insertInto('note').values({ n }).execute(),
       async transaction(db, work) {
         if (!db.isTransaction) return db.transaction().execute(work);
-        await sql`SAVEPOINT inner_one`.execute(db);  // only its manual transactions have a method
+        const name = sql.id(`inner_${++savepoints}`);
+        await sql`SAVEPOINT ${name}`.execute(db);  // only its manual transactions have a method
         await work(db).catch(async (error) => {
-          await sql`ROLLBACK TO inner_one`.execute(db);
+          await sql`ROLLBACK TO ${name}`.execute(db);
           throw error;
         });
       },

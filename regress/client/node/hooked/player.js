@@ -25,10 +25,11 @@ const wordsFor = (error) => ['error', error.code, error.originalCode,
 async function playCase({ library, where, port, steps, shortLease }) {
   const app = await libraries[library]({ ...where, port }), sessions = {}, owners = {};
   const faults = [];  // a block would replace a failed assertion by its refusal
+  const warnings = [], logger = { warn: ({ message }) => warnings.push(message) };
   let resume, task, lastTrips;
 
   const session = (limit) => sessions[limit] ??= new Session(() => new pg.Client(where), {
-    lease: limit ? shortLease : '5m', logger: { warn() {} },
+    lease: limit ? shortLease : '5m', logger,
     maxStall: limit === 'max_stall' ? shortLease : undefined });
 
   const block = (call, ...tick) => (text, inner) => {
@@ -43,6 +44,7 @@ async function playCase({ library, where, port, steps, shortLease }) {
   const verbs = {
     own: block('acquire'),
     job: block('once', 1),
+    skipped: (key) => session().once('app', key, 1, { wait: 0 }, () => assert.fail('it ran')),
     take: async (key) => { owners[key] = await session().acquire('app', key); },
     use: (key, inner) => owners[key].use(() => inner()),
     unfenced: (_, inner) => unfenced(inner),
@@ -58,6 +60,10 @@ async function playCase({ library, where, port, steps, shortLease }) {
     later(_, inner) { task = new Promise((resolve) => { resume = resolve; }).then(inner); },
     resume: () => resume() ?? task,
     notice: (key) => assert.rejects(owners[key].check(), Refused),
+    warnings(text) {
+      const [, count, words] = /(\d+) (.*)/.exec(text);
+      assert.equal(warnings.filter((one) => one.includes(words)).length, +count, `${warnings}`);
+    },
     async trips(text, inner) {
       await inner();  // a library may set its connection up at the first use
       const before = await ask('proxy', 'trips');

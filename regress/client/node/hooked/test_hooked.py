@@ -44,7 +44,7 @@ def test_case(case, library, place, database, players, request):
 
 @pytest.mark.long(but="postgresql")
 @NOT_ON_SQLITE
-@pytest.mark.parametrize("program", ["bundles", "driver", "mixed", "oddities"])
+@pytest.mark.parametrize("program", ["bundles", "driver", "jobs", "mixed", "oddities"])
 def test_program(place, database, node, program):
     Stage(database)
     variables = {f"PG{name.upper()}": str(value) for name, value in address(place).items()}
