@@ -1,23 +1,25 @@
 'use strict';
 // A leader and a periodic job in the background of a web server. index.d.ts documents the members.
 const check = require('./arguments');
-const { now, pause } = require('./clock');
+const { now, pause, unlessAborted } = require('./clock');
 const { SQL } = require('./connection/statements');
 const { mayBeTransient } = require('./connection/transient_errors');
 const { outside } = require('./current');
 const { Contended, Refused } = require('./errors');
 const { serve } = require('./lead');
 const { take } = require('./lease/campaign');
-const { WorkPauses } = require('./lease/failed_work');
+const { WorkPauses, logFailedWork } = require('./lease/failed_work');
 const { Job } = require('./lease/job');
 const { scopes } = require('./lease/scope');
 const { Lease } = require('./lease/states');
+const { staysStuck } = require('./lease/stuck_work');
 const { Owner } = require('./owner');
-const { TERM_INTERVAL, fleetInterval } = require('./timing');
+const { TERM_INTERVAL, fleetInterval, runPause } = require('./timing');
 /** @import { Duration } from './index' */
 /** @import { SessionState } from './lease/session_state' */
 
 const STOP_TIMEOUT = 10_000;
+const MOST_ABANDONED = 3;  // runs of one periodic job that may be stuck at once
 
 /** Timers stand still while the machine sleeps. @param {number} end @param {AbortSignal} signal */
 async function pauseUntil(end, signal) {
@@ -29,6 +31,7 @@ class Background {
   #stopping = new AbortController();
   stopping = this.#stopping.signal;
   pauses = new WorkPauses();
+  #isStuck = false;
   #ended;
 
   /**
@@ -45,10 +48,13 @@ class Background {
       while (!this.stopping.aborted && !session.closing.aborted) {
         const began = now(), lease = this.lease = new Lease(session, ...names);
         const next = await takeTurn(lease, this).catch((error) => this.#report(error, began));
+        this.#isStuck = false;
         await pauseUntil(Math.max(began + TERM_INTERVAL, next), this.stopping);
       }
     });
   }
+
+  get isStuck() { return this.#isStuck && !this.stopping.aborted; }
 
   /** Returns when to try again. @param {any} error of a campaign @param {number} began */
   #report(error, began) {
@@ -65,23 +71,8 @@ class Background {
     return pauses.until(lease.key);
   }
 
-  /**
-   * Returns whether the work has succeeded.
-   * @param {Owner<unknown>} owner @param {string} what it does @param {() => unknown} work
-   */
-  async serve(owner, what, work) {
-    const { lease, pauses, session, stopping } = this;
-    let wasLost = false;
-    const timer = setInterval(() => {
-      if (wasLost && lease.stallWatch.working) {
-        session.logger.warn('stuck', `has lost ${lease}, but its work has not ended since; it`
-          + ' campaigns again when that ends', { subject: lease });
-      }
-      wasLost = lease.state === 'lost';
-    }, session.lease).unref();
-    return serve(lease, owner, { work, retry: true, pauses, what, stopping })
-      .finally(() => clearInterval(timer));
-  }
+  /** The handle cannot campaign until the present turn has ended. */
+  noteStuck() { this.#isStuck = true; }
 
   /** @param {Duration} timeout */
   async stop(timeout = STOP_TIMEOUT) {
@@ -93,7 +84,7 @@ class Background {
     this.#ended.then(() => ended.abort());
     if (!scopes().some((scope) => scope.lease === lease)) {
       await pause(limit, ended.signal);
-      if (lease.stallWatch.working) {
+      if (lease.stallWatch.working && !ended.signal.aborted) {
         session.logger.warn('stuck', `gives up ${lease}, whose work has not ended within ${limit}`
           + ' ms of its stop', { subject: lease });
       }
@@ -111,9 +102,27 @@ class Handle {
   /** @param {Background} background */
   constructor(background) { this.#background = background; }
 
+  get isStuck() { return this.#background.isStuck; }
+
   /** @param {Duration} [timeout] */
   stop(timeout) { return this.#background.stop(timeout); }
   [Symbol.asyncDispose]() { return this.stop(); }
+}
+
+/**
+ * Runs a leader's work to its end, however long it is stuck, because two terms must not overlap.
+ * @param {Lease} lease @param {Owner<unknown>} owner @param {Background} background
+ * @param {() => unknown} work
+ */
+async function serveTerm(lease, owner, background, work) {
+  const { pauses, stopping } = background;
+  const term = serve(lease, owner, { work, retry: true, pauses, stopping });
+  while (await staysStuck(lease, term, stopping)) {
+    background.noteStuck();
+    lease.session.logger.warn('stuck', `has lost ${lease}, but its work has not ended since; it`
+      + ' campaigns again when that ends', { subject: lease });
+  }
+  await term;
 }
 
 class Leader extends Handle {
@@ -128,7 +137,7 @@ class Leader extends Handle {
       const owner = term.owner = await take(lease, goal, () => new Owner(lease));
       if (!owner || lease.ended) return 0;
       lease.announce();
-      await background.serve(owner, 'leading', async () => {
+      await serveTerm(lease, owner, background, async () => {
         await work?.(owner);
         await lease.stallWatch.during(lease.wait(Infinity));
       });
@@ -150,40 +159,82 @@ class Leader extends Handle {
   }
 }
 
-/**
- * @param {SessionState} session @param {[string, string]} names
- * @param {{period: number, maxHold?: number, work: Function}} job its period is in milliseconds
- */
-const every = (session, names, { period, maxHold, work }) =>
-  new Handle(new Background(session, names, async (lease, background) => {
+/** @typedef {{period: number, maxHold?: number, work: Function}} Schedule in milliseconds */
+
+class PeriodicJob {
+  #schedule;
+  /** The tick that failed last, and how many of its runs have failed in this process. */
+  #failed = { tick: NaN, runs: 0 };
+  /** The abandoned runs whose work has not ended. @type {Set<Promise<unknown>>} */
+  #abandoned = new Set();
+
+  /** @param {Schedule} schedule */
+  constructor(schedule) { this.#schedule = schedule; }
+
+  /**
+   * Runs the present tick if it is due, and returns when to try again.
+   * @param {Lease} lease @param {Background} background
+   */
+  async takeTurn(lease, background) {
+    const { session } = lease, { stopping } = background;
+    const { period, maxHold, work } = this.#schedule;
     const clock = Number((await session.call(SQL.clock, [])).rows[0][0]);
     const tick = (clock - clock % period) / 1000, end = now() + period - clock % period;
     const job = new Job(lease, BigInt(tick), {});
-    const goal = { job, maxHold, wait: end - now(), signal: background.stopping, standsBy: true };
+    const goal = { job, maxHold, wait: end - now(), signal: stopping, standsBy: true };
     const owner = await take(lease, goal, () => new Owner(lease, job)).catch((error) => {
       if (!(error instanceof Contended)) throw error;
+      job.logSkip(`${error.detail.label ?? 'another owner'} holds the key`);
     });
-    if (!owner || now() >= end) {
-      background.pauses.reset(lease);
-      if (owner) await session.releases.release(lease);
-      else if (now() < end) await job.skip();
-      return end;
+    background.pauses.reset(lease);
+    if (!owner) return job.skip().then(() => end);
+    if (now() >= end) {
+      job.logSkip('its period has ended');
+      return session.releases.release(lease).then(() => end);
     }
-    const ended = new AbortController();
-    warnOfOverrun(lease, tick, end, period, ended.signal);
-    lease.signal.addEventListener('abort', () => ended.abort());
-    const isDone = await background.serve(owner, `tick ${tick} of`, () => work(owner, tick));
-    return isDone ? end : Math.min(background.pauses.until(lease.key), end);
-  }));
+
+    warnOfOverrun(lease, tick, end, period);
+    const what = `tick ${tick} of`;
+    const run = serve(lease, owner, { work: () => work(owner, tick), retry: true, what, stopping })
+      .catch((error) => logFailedWork(lease, what, error));
+    if (await staysStuck(lease, run, stopping)) await this.#abandon(job, run, background);
+    else if (await run) return end;
+    this.#failed = { tick, runs: tick === this.#failed.tick ? this.#failed.runs + 1 : 1 };
+    return Math.min(now() + runPause(session.lease, this.#failed.runs), end);
+  }
+
+  /**
+   * Stops waiting for a run. If too many are stuck, it returns only when one of them has ended.
+   * @param {Job} job @param {Promise<unknown>} run @param {Background} background
+   */
+  async #abandon(job, run, background) {
+    const abandoned = this.#abandoned.add(run), isFull = abandoned.size >= MOST_ABANDONED;
+    run.then(() => abandoned.delete(run));
+    const next = isFull ? `with ${abandoned.size} such runs, it campaigns again only when one ends`
+      : 'later runs go on';
+    job.lease.session.logger.warn('abandoned', `abandoned ${job}, whose work has not ended within`
+      + ` a lease of the key's loss; ${next}`, { subject: job.lease });
+    if (!isFull) return;
+    background.noteStuck();
+    await unlessAborted(Promise.race(abandoned), background.stopping);
+  }
+}
+
+/** @param {SessionState} session @param {[string, string]} names @param {Schedule} schedule */
+function every(session, names, schedule) {
+  const job = new PeriodicJob(schedule);
+  return new Handle(new Background(session, names, job.takeTurn.bind(job)));
+}
 
 /**
+ * Warns at the end of each period that a run outlasts, while it has its key.
  * @param {Lease} lease @param {number} tick @param {number} end of its period
- * @param {number} period @param {AbortSignal} ended
+ * @param {number} period
  */
-async function warnOfOverrun(lease, tick, end, period, ended) {
+async function warnOfOverrun(lease, tick, end, period) {
   for (const began = now(); ; end += period * Math.floor(1 + (now() - end) / period)) {
-    await pauseUntil(end, ended);
-    if (ended.aborted) return;
+    await pauseUntil(end, lease.signal);
+    if (lease.signal.aborted) return;
     lease.session.logger.warn('overrun', `still runs tick ${tick} of ${lease}, which began`
       + ` ${((now() - began) / 1000).toFixed(1)} s ago and has outlasted its period; the next tick`
       + ' waits for it, unless maxHold ends it', { subject: lease });

@@ -31,9 +31,10 @@ export type Connect<Db> = () => Db | PromiseLike<Db>;
 export type Key = string | number | bigint;
 /**
  * Identifies a run of a job. Pass the time for which the run was scheduled, not the current time. A
- * Date counts as whole Unix seconds.
+ * Date counts as whole Unix seconds. Text must be a calendar date such as `'2027-01-31'`, which
+ * stands for that date's midnight in UTC. Use that for a daily job.
  */
-export type Tick = number | bigint | Date;
+export type Tick = number | bigint | Date | string;
 /**
  * Milliseconds, or text with units from ms to weeks, such as `'1h30m'` or `'5 min'`. Every call
  * accepts both.
@@ -64,7 +65,7 @@ export interface Warning {
     | 'outage-ended' | 'not-released' | 'cannot-evict' | 'overtaken' | 'implausible-interval'
     | 'work-failed' | 'drain-expired' | 'waiting-for-connection' | 'left-fleet' | 'still-running'
     | 'stalled' | 'no-progress' | 'stuck' | 'overrun' | 'left-open' | 'never-current'
-    | string & {};
+    | 'skipped' | 'done-despite-failure' | 'not-done' | 'abandoned' | string & {};
   /** One line, with control characters escaped. Its wording may change. */
   message: string;
   /** The same line, under the name that pino reads. It is always set. */
@@ -95,8 +96,8 @@ export interface Logger {
    */
   warn(warning: Warning): unknown;
   /**
-   * Is called for `acquired`, `released`, and the `waiting` of a leader's standby. Its errors are
-   * ignored. A console's `info` is never called, because it writes to standard output.
+   * Is called for `acquired`, `released`, `skipped`, and the `waiting` of a leader's standby. Its
+   * errors are ignored. A console's `info` is never called, because it writes to standard output.
    * @param event What happened, and to which key.
    */
   info?(event: any): unknown;
@@ -329,14 +330,19 @@ export function currentOwner(): Owner | undefined;
 export function unfenced<T>(work: () => T | PromiseLike<T>): Promise<T>;
 
 /**
- * Work in the background, from `Session.every` or `Session.leader`. It logs each error, pauses as
- * `lead` does with `retry`, and tries again. It handles no signal, and keeps the process alive until
- * it is stopped or its session closes.
+ * Work in the background, from `Session.every` or `Session.leader`. It logs each error, pauses, and
+ * tries again. It handles no signal, and keeps the process alive until it is stopped or its session
+ * closes.
  */
 export interface Handle {
   /**
+   * Whether stuck work keeps this handle from campaigning. That is a leader's work which still runs
+   * one lease after its loss, or three abandoned runs of a job. Let your liveness check fail then.
+   */
+  readonly isStuck: boolean;
+  /**
    * Releases the key, and waits for the work to end. A leader's `signal` is aborted at once. A
-   * job's run keeps its key during the wait.
+   * job's run keeps its key during the wait. It does not wait for abandoned runs.
    * @param timeout Milliseconds for which it waits, 10,000 by default.
    */
   stop(timeout?: Duration): Promise<void>;
@@ -410,16 +416,19 @@ export class Session<Db extends Connection = Connection> {
    * job if this tick or a later one is done, or becomes done during the wait.
    *
    * The tick is done when the transaction given to `Owner.finish` commits. Without that call, it is
-   * done when `work` returns.
+   * done when `work` returns, unless one of the errors below is thrown. A skip is logged.
    * @param namespace The group of keys, 1 to 255 bytes. It need not be created first.
    * @param key The job's name, 1 to 1,024 bytes.
    * @param tick Identifies this run. With the option `minInterval`, it may be null or left out.
    * @param options May be left out.
    * @param work The job, which runs as the key's owner.
    * @returns the result of `work`, or undefined if the job was skipped
-   * @throws {FenceError} if `work` returns but the tick cannot count as done. That is so if its
-   *   last transaction was rolled back, if it used `owner.assertion` without `owner.finish`, if it
-   *   left a transaction of `wrap` open, or if a `transaction` call is still open a second later.
+   * @throws {FenceError} if `work` returns but the tick cannot count as done. On a hooked pool, that
+   *   is so if `work` tried to write and none of its writes committed. With `transaction`,
+   *   `assertOn` and `wrap`, it is so if the last transaction was rolled back. It is also so if
+   *   `work` left a transaction open, or used `owner.assertion` without `owner.finish`. See "When a
+   *   job is done" in docs/guide/scheduled.md.
+   * @throws {TypeError} if the tick is text, but no date of the calendar.
    * @throws {SetupError} if the stored tick is days ahead of the clock, and this tick is not.
    * @throws any error of `work`, and what `Session.acquire` throws.
    */
@@ -472,6 +481,7 @@ export class Session<Db extends Connection = Connection> {
    * @param key The key to own, 1 to 1,024 bytes.
    * @param work Is called at the start of each term. If it returns, the term goes on, and so do the
    *   tasks that it has started. If it throws, the key is released. It must end when the key is lost.
+   *   After an error, the handle pauses as `lead` does with `retry`.
    */
   leader(namespace: string, key: Key, work?: Work<Db, unknown>): Leader<Db>;
 
@@ -479,7 +489,11 @@ export class Session<Db extends Connection = Connection> {
    * Starts to run a job once in each period, in one of the processes that have called this.
    *
    * Only the present period's job runs, also at the start. A failed run is retried until the period
-   * ends, which repeats what it had committed, unless it has called `Owner.finish`.
+   * ends, which repeats what it had committed, unless it has called `Owner.finish`. The first
+   * pause is a fifth of the lease, or 2 s if that is less. Each failed run of a tick doubles it.
+   *
+   * A run that still goes on one lease after it has lost its key is abandoned, and later runs
+   * start. Its writes stay refused, but it keeps any client that it has taken from your pool.
    * @param namespace The group of keys, 1 to 255 bytes.
    * @param key The job's name, 1 to 1,024 bytes.
    * @param period Whole seconds, as milliseconds or as text. Periods count from 1970 by the
@@ -592,9 +606,10 @@ export class Owner<Db = any> {
    * Tells `maxStall` that the work goes on. It sends nothing, and does not undo a stall.
    *
    * These count as progress too: an assertion (also by `wrap`, by `finish` or by reading
-   * `assertion`), an append, the start and the commit of `transaction`, and the time in
-   * `waitForLoss` or `waitForStop` with a timeout. No other statement counts. Progress on a key
-   * from `Shard.open` counts for its shard.
+   * `assertion`), an append, the start and the commit of `transaction`, each statement that
+   * succeeds on a hooked client, and the time in `waitForLoss` or `waitForStop` with a timeout. No
+   * other statement counts, nor does a read from a cursor. Progress on a key from `Shard.open`
+   * counts for its shard.
    */
   progress(): void;
 

@@ -20,7 +20,7 @@ const isTrouble = (error) => isOutage(error) || driverError(error) instanceof Co
 /**
  * Calls `work` once. Returns `{ result }` if that ends the leading.
  * @param {Lease} lease @param {Owner<unknown>} owner
- * @param {{work: (owner: any) => any, retry?: boolean, pauses: WorkPauses, what?: string,
+ * @param {{work: (owner: any) => any, retry?: boolean, pauses?: WorkPauses, what?: string,
  *   stopping?: AbortSignal}} leader the last two are a handle's
  */
 async function serve(lease, owner, { work, retry, pauses, what = 'leading', stopping }) {
@@ -46,7 +46,7 @@ async function serve(lease, owner, { work, retry, pauses, what = 'leading', stop
         throw error;
       }
     });
-    pauses.reset(lease);
+    pauses?.reset(lease);
     return interrupted() ? null : { result };
   } catch (/** @type {any} */ error) {
     const failed = isDiskFull(error) || !interrupted() && !outage && !isTrouble(error);
@@ -54,7 +54,7 @@ async function serve(lease, owner, { work, retry, pauses, what = 'leading', stop
     if (failed || !(error instanceof Refused) && error?.name !== 'AbortError') {
       logFailedWork(lease, what, error);
     }
-    pauses.failed(lease, began, failed);
+    pauses?.failed(lease, began, failed);
     return null;
   }
 }

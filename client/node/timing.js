@@ -33,6 +33,8 @@ module.exports = {
   fleetInterval,
   /** @type {(lease: number, failures: number) => number} After so many failures in a row. */
   workPause: (lease, failures) => Math.min(2 ** failures, 32) * fleetInterval(lease),
+  /** @type {(lease: number, failures: number) => number} After so many failed runs of one tick. */
+  runPause: (lease, failures) => 2 ** failures * fleetInterval(lease),
   /** @type {Timer} For how long refused logins are outlasted. */
   refusalLimit: (lease) => 10 * lease,
   /** @type {(calls: number) => number} While so many calls of `connect` hang. */

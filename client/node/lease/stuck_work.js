@@ -1,5 +1,5 @@
 'use strict';
-// Notices a leader's work that goes on after the loss of its key, so that the process can restart.
+// Notices work that goes on after the loss of its key.
 const { now, pause } = require('../clock');
 
 /**
@@ -13,7 +13,7 @@ function timeToStop(lease) {
 }
 
 /**
- * Settles like the term, but with `maxStall` throws the loss if the work does not end after it.
+ * Settles like `lead`'s term, but with `maxStall` throws the loss if the work outlasts that.
  * @type {<T>(lease: import('./states').Lease, term: Promise<T>) => Promise<T>}
  */
 async function unlessStuck(lease, term) {
@@ -41,4 +41,21 @@ async function unlessStuck(lease, term) {
   throw lease.loss;
 }
 
-module.exports = { timeToStop, unlessStuck };
+/**
+ * Returns true if a handle's work still runs one lease after the loss of its key, or one lease from
+ * now if that is later. Returns false as soon as the work ends, or the handle stops.
+ * @param {import('./states').Lease} lease @param {Promise<unknown>} run ends with the work
+ * @param {AbortSignal} stopping
+ */
+async function staysStuck(lease, run, stopping) {
+  const over = new AbortController(), end = () => over.abort();
+  run.then(end, end);
+  await lease.wait(Infinity);
+  if (lease.state !== 'lost' || stopping.aborted) return false;
+  stopping.addEventListener('abort', end);
+  await pause(lease.session.lease, over.signal);
+  stopping.removeEventListener('abort', end);
+  return lease.stallWatch.working && !stopping.aborted;
+}
+
+module.exports = { staysStuck, timeToStop, unlessStuck };

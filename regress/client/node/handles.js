@@ -73,10 +73,66 @@ test('stuck work is logged each lease, until it ends', async (t) => {
   const [keys, count] = logging(t, { lease: '1s', maxStall: '1s' }), ends = [];
   const leader = keys.leader('app', newKey(), () => new Promise((end) => ends.push(end)));
   await until(() => count('has not ended since') >= 2);
-  assert.equal(ends.length, 1);
+  assert.deepEqual([ends.length, leader.isStuck], [1, true]);
   ends[0]();
   await until(() => ends.length === 2);
+  assert.equal(leader.isStuck, false);
   await leader.stop(0);
+});
+
+/** Work that loses its key at once, and then hangs until the test calls what it adds to `ends`. */
+const hang = (owner, ends) => ask(`SELECT fence.fence_depose('app', '${owner.key}')`)
+  .then(() => owner.check()).catch(() => new Promise((end) => ends.push(end)));
+
+test('after one run hangs on each of two replicas, later ticks run', async (t) => {
+  const key = newKey(), ends = [], ticks = new Set(), late = [];
+  const replicas = [1, 2].map(() => {
+    const [keys, count] = logging(t, { lease: '1s' });
+    let hasHung = false;
+    const job = keys.every('app', key, '1s', async (owner, at) => {
+      if (ends.length === 2) return ticks.add(at);
+      if (hasHung) throw new Error('the other replica is to hang too');
+      hasHung = true;
+      await hang(owner, ends);
+      late.push(await owner.append('late').catch((error) => error));
+    });
+    return { job, count };
+  });
+  await until(() => ticks.size >= 2 && replicas.every(({ count }) => count('abandoned') === 1));
+  assert.ok(replicas.every(({ job }) => !job.isStuck));
+  for (const end of ends) end();
+  await until(() => late.length === 2);
+  assert.ok(late.every((error) => error instanceof Refused));
+});
+
+test('with three abandoned runs, a job is stuck until one ends, but can stop', async (t) => {
+  const [keys, count] = logging(t, { lease: 500 }), key = newKey(), ends = [];
+  const job = keys.every('app', key, FOR_EVER, (owner) => hang(owner, ends));
+  await until(() => ends.length === 3 && job.isStuck);
+  const end = Date.now() + 1000;  // the pause after three failures is 400 ms
+  await until(() => Date.now() > end);
+  assert.deepEqual([ends.length, count('abandoned tick 0')], [3, 3]);
+  ends[1]();
+  await until(() => ends.length === 4 && job.isStuck);
+  await job.stop(Infinity);
+  assert.deepEqual([job.isStuck, count('gives up'), ends.length], [false, 0, 4]);
+});
+
+/** A statement timeout is a transient error, after which a leader would not pause. */
+const timeOut = () => Promise.reject(Object.assign(new Error('timeout'), { code: '57014' }));
+
+test('each failed run doubles the pause, without a cap', async (t) => {
+  const [keys] = logging(t, { lease: 400 }), starts = [];
+  keys.every('app', newKey(), FOR_EVER, () => starts.push(performance.now()) && timeOut());
+  await until(() => starts.length === 7);
+  assert.ok(starts.slice(1).every((at, n) => at - starts[n] >= 2 ** (n + 1) * 40 - 1), `${starts}`);
+});
+
+test('the pause starts afresh at each tick', async (t) => {
+  const [keys] = logging(t, { lease: '1s' }), ticks = [];
+  keys.every('app', newKey(), '1s', (_, at) => ticks.push(at) && timeOut());
+  // If the pause went on doubling, it would last longer than the period by then.
+  await until(() => ticks.slice(5).some((at, n) => at === ticks[n + 4]));
 });
 
 test('each tick runs once, and a long run skips some', async (t) => {
