@@ -1,12 +1,14 @@
 """docs/guide/nestjs.md and fastify.md as printed, in strict TypeScript, on the SQL edition.
 
 test_replicas.py runs their handles."""
+import contextlib
 import re
 from concurrent.futures import ThreadPoolExecutor
+from http.client import HTTPConnection
 
 import pytest
 import transcript
-from docs.guide_project import CHORES, blocks
+from docs.guide_project import CHORES, START_UP, blocks
 from docs.node_project import NODE_GUIDES, NodeProject, compile_package, new_package
 from docs.sweeping import check_sweep
 from program import LONGEST, wait_until
@@ -40,7 +42,7 @@ def invoices(project):
 
 @EACH_GUIDE
 def test_a_leader_and_a_job_take_at_most_ten_new_or_changed_lines(guide):
-    diffs = "".join(blocks(guide, "diff"))
+    diffs = "".join(blocks(guide, "diff")[:2])  # the third is the liveness check
 
     assert ".leader(" in diffs and ".every(" in diffs
     assert len(re.findall(r"^\+", diffs, re.M)) <= 10
@@ -70,6 +72,45 @@ def test_a_busy_order_gets_409_and_a_deposed_request_stores_nothing(project):
 
         assert (first.result(), invoices(project)) == (503, [])
     check_sweep(f"docs/guide/{project.guide}.md", "orders", project.db)
+
+
+@EACH_GUIDE
+def test_the_daily_job_is_repeated_until_it_succeeds_and_has_the_date_of_its_zone(project):
+    """The replicas' own zones are 26 hours apart, so their dates always differ."""
+    def today():
+        return project.rows("SELECT (now() AT TIME ZONE 'Europe/Berlin')::date::text")[0][0]
+
+    project.edit("3_600_000", "100")
+    first_day = today()
+    failing = project.start("main.js", REPORT="fails", TZ="Etc/GMT+12")
+    wait_until(lambda: failing.said().count("the report has failed") > 2, START_UP)
+    replicas = [project.start("main.js", TZ=zone) for zone in ("Etc/GMT+12", "Etc/GMT-14")]
+    wait_until(lambda: all("running on" in one.said() for one in replicas), START_UP)
+    wait_until(lambda: any("sent the report" in one.said() for one in replicas))
+    for one in replicas:
+        one.process.terminate()
+        one.process.wait(LONGEST)
+
+    sent = re.findall(r"sent the report of (\S+)", "".join(one.said() for one in replicas))
+    assert sent and len(set(sent)) == len(sent) and set(sent) <= {first_day, today()}
+
+
+@EACH_GUIDE
+def test_the_liveness_check_fails_when_work_is_stuck(project):
+    def status():
+        with contextlib.closing(HTTPConnection(address, timeout=LONGEST)) as connection:
+            connection.request("GET", "/live")
+            return connection.getresponse().status
+
+    project.take_lease_from_environment()
+    replica = project.start("main.js", LEASE="4s", OUTBOX="hangs")
+    wait_until(lambda: "the outbox hangs" in replica.said(), START_UP)
+    address = wait_until(lambda: re.search(r"running on http://(\S+) ", replica.said()))[1]
+    assert status() == 200
+
+    project.db.execute("SELECT fence.fence_depose('shop', 'relay')")
+
+    wait_until(lambda: status() == 503)
 
 
 @EACH_GUIDE

@@ -27,7 +27,13 @@ export class ChoresService {
     }
   }
 
+  async sendReport(date: string) {
+    if (process.env.REPORT === 'fails') throw new Error('the report has failed');
+    console.log(`sent the report of ${date}`);
+  }
+
   async sendOutbox() {
+    if (process.env.OUTBOX === 'hangs') await new Promise(() => console.log('the outbox hangs'));
     await this.prisma.relay.create({ data: { replica: process.pid } });
   }
 
