@@ -101,6 +101,12 @@ def test_a_connection_that_is_given_up_inside_a_write_is_not_forgiven(place, poo
         db.connection.cursor().execute(INSERT, [4])
         db.connection.close()
     stage.due("a")
+    with session.once("app", "a", 1):  # It has seen the error, so it expects no write there.
+        write(pool, 5)
+        with pytest.raises(psycopg.DataError):
+            (db := pool.getconn()).execute(INSERT, ["x"])
+        pool.putconn(db)
+    stage.done("a")
 
 
 @ON_POSTGRESQL
@@ -115,6 +121,15 @@ def test_the_other_ways_keep_their_rule_beside_the_hook(pool, stage, session, wa
                 getattr(owner, way)(db)
             db.execute(INSERT, [2])
             raise KeyError
+    stage.due("a")
+
+
+@ON_POSTGRESQL
+def test_the_other_ways_may_fail_before_their_assertion(pool, stage, session):
+    with stays_due(match="call finish"), session.once("app", "a", 1) as owner:
+        write(pool, 1)
+        with pytest.raises(TypeError):
+            owner.assert_on(None)
     stage.due("a")
 
 

@@ -241,8 +241,8 @@ class HookedTransaction(FencedTransaction):
         self._error = self._error or sqlstate(driver_error(error))
 
     def note_left_open(self) -> None:
-        """The application has seen no error, so it may believe that these writes are stored."""
-        if self.connection.status() != BROKEN:
+        """Unless it has seen an error, the application may believe that its writes are stored."""
+        if self.connection.status() == INTRANS:
             self._failure = Result.FAILED
 
     async def must_carry_mark(self, job: JobSteps) -> bool:
