@@ -61,6 +61,8 @@ final class Cases extends Player {
       case "take" -> closing(Fence.unfenced(() -> take(key(words))));
       case "own", "use" -> key(words).acquire(work);
       case "job" -> same(true, key(words).once(1, work));
+      case "skipped" -> same(false, key(words).once(1, work));
+      case "warnings" -> same(Long.valueOf(words[0]), warnings(words[1]));
       case "unfenced" -> Fence.unfenced(inner);
       case "transaction" -> transaction(inner);
       case "write" -> sql(connection(), "INSERT INTO note VALUES (" + text + ")");

@@ -22,6 +22,11 @@ import java.util.ArrayList;
 import java.util.Deque;
 import java.util.List;
 import java.util.Objects;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.logging.Level;
+import java.util.logging.LogRecord;
+import java.util.logging.Logger;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.postgresql.ds.PGSimpleDataSource;
 
@@ -30,14 +35,19 @@ class Player {
   private static final BufferedReader INPUT =
       new BufferedReader(new InputStreamReader(System.in, UTF_8));
 
+  // This field keeps the logger alive, with its filter.
+  private static final Logger LOGGER = Logger.getLogger("fencedb");
+
   final JsonObject order;
   final Deque<AutoCloseable> opened = new ArrayDeque<>();
   final Fence fence;
   final DataSource source;
+  private final List<LogRecord> log = new CopyOnWriteArrayList<>();
   private Connection aside;
 
   Player(JsonObject order) {
     this.order = order;
+    LOGGER.setFilter(log::add);
     fence = fence(Duration.ofMinutes(5));
     source = source("");
   }
@@ -62,7 +72,11 @@ class Player {
         switch (call) {
           case "steps" -> new Cases(order);
           case "everyMethod" -> new EveryMethod(order);
-          default -> new Traps(order);
+          default ->
+              Stream.of(JobTraps.class.getDeclaredMethods())
+                      .anyMatch(one -> one.getName().equals(call))
+                  ? new JobTraps(order)
+                  : new Traps(order);
         };
     player.getClass().getDeclaredMethod(call).invoke(player);
     same(true, Fence.current().isEmpty());
@@ -119,6 +133,13 @@ class Player {
       lease(key).bind(release, 1);
       release.execute();
     }
+  }
+
+  /** How many of the warnings since the start of this case contain the text. */
+  final long warnings(String text) {
+    return log.stream()
+        .filter(one -> one.getLevel().equals(Level.WARNING) && one.getMessage().contains(text))
+        .count();
   }
 
   /** The first value, if there is one. */

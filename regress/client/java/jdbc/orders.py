@@ -8,8 +8,9 @@ from program import wait_until
 
 HERE = Path(__file__).parent
 CASES = stage.CASES | stage.read_cases(HERE / "cases.txt")
-TRAPS = dict(re.findall(r"^  public void (\w+)(.*?)^  }", (HERE / "Traps.java").read_text(),
-                        re.M | re.S))
+TRAPS = {name: body for file in sorted(HERE.glob("*Traps.java"))
+         for name, body in re.findall(r"^  public void (\w+)(.*?)^  }", file.read_text(),
+                                      re.M | re.S)}
 # Their leases must outlast a pause of the JVM on a busy machine.
 MUST_BE_RENEWED = ("each_statement_is_progress", "a_loss_cancels_the_running_statement",
                    "a_busy_transaction_keeps_the_key_and_an_idle_one_loses_it")

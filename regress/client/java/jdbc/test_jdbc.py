@@ -83,5 +83,6 @@ def test_install(place, database, play):
 
 
 @pytest.mark.parametrize("engine", ["postgresql"])  # whose tests log in as a superuser
-def test_a_role_that_may_not_call_fence(play):
-    play("aRoleThatMayNotCallFence", "hikari")
+@pytest.mark.parametrize("name", ["aRoleThatMayNotCallFence", "theMarkOfAnotherRole"])
+def test_a_role_that_may_not_call_fence(name, play):
+    play(name, "hikari")

@@ -1,23 +1,21 @@
-"""Removes one rule of Java's hook at a time. A case that test_jdbc.py passes must then fail.
-
-Only the changed class is compiled, and put in front of the client."""
+"""Removes one rule of Java's hook at a time. A case that test_jdbc.py passes must then fail."""
 import contextlib
-import re
 
 import gate
 import pytest
 from client.current_owner.stage import EXPECTED_IN_LOG, Players
 from client.java.jdbc import orders
-from java_programs import CLIENT, built_client, compiled
+from client.java.mutant import mutated
 
 pytestmark = EXPECTED_IN_LOG
 
 BLOCK, CONNECTION = "CurrentBlock", "HookedConnection"
-PART, PROXY = "HookedTransaction", "JdbcProxy"
+PART, STEP, PROXY = "HookedTransaction", "HookedStep", "JdbcProxy"
+NONE_WRITTEN, ROW_COUNTS = "none_of_its_writes", "everyKindOfRowCount"
 # rule: (class, what stands there, what is put in its place, a part of the case's name)
 RULES = {
     "first assertion": ("AssertedStatement", "part.addAssertionIfDue(trip)", "{}", "autosaveHides"),
-    "second assertion": (PART, "mayCallFence || state", "state", "OlderThanTheBlock"),
+    "second assertion": (PART, "transaction.hasSetRole() &&", "", "OlderThanTheBlock"),
     "autocommit": (CONNECTION, "alone(control, statement, call)", "call.call()", "statement_is_f"),
     "savepoint": (PART, "isUndoneBy(control) ||", "", "OlderThanTheBlock"),
     "writable again": (PART, "(isReadOnly() &&", "(false &&", "read_only_twice"),
@@ -37,11 +35,31 @@ RULES = {
     "unknown outcome": ("AssertedCommit", '"aborted".equals(status)', "true", "WithoutAnAnswer"),
     "doubt stays": (BLOCK, "&& !SqlErrors.isUnknownOutcome(failure)", "", "WithoutAnAnswer"),
     "outlasting": ("Hold", "blocks > 0 || !open.isEmpty()", "blocks > 0", "a_failed_block"),
-    "failed write": (PART, "hold.job.note(JobSteps::withFailure);", "", "none_of_its_writes"),
-    "a read makes up": (PART, "&& holdsWriteLock", "", "none_of_its_writes"),
-    "lone violation": (PART, "|| statements > 1", "", "undoes_an_earlier_write"),
-    "enlisted": (PART, "isEnlisted = true;", "", "anEnlisted"),
-    "mark in the commit": (PART, "job.awaitsCommit()", "false", "WithoutAnAnswer"),
+    "failed write": (STEP, "steps -> steps.withFailure(sqlState)", "steps -> steps", NONE_WRITTEN),
+    "a read makes up": (STEP, "hasWritten || withWriteLock", "true", NONE_WRITTEN),
+    "a function makes up": (STEP, "hasWritten || withWriteLock", "hasWritten", "cannot_tell"),
+    "lone violation": (STEP, "|| statements > 1", "", "undoes_an_earlier_write"),
+    "enlisted": (STEP, "isEnlisted = true;", "", "anEnlisted"),
+    "mark in the commit": (STEP, "|| job.awaitsCommit()", "", "WithoutAnAnswer"),
+    "forgiven": ("JobVerdict", "steps.hasWritten() ?", "false ?", "wherever_the_bad_one"),
+    "abandoned": ("JobVerdict", "steps.hasAbandoned()", "false", "IsNeverForgiven"),
+    "closed": (STEP, "ending == Ending.ROLLBACK &&", "", "IsNeverForgiven"),
+    "seen error": (STEP, "(error != null && error.isSeenByWork) ||", "", "WithoutARollback"),
+    "autosave": (STEP, "abort.isRepeated, false", "abort.isRepeated, true", "WithoutARollback"),
+    "undone write": (PART, "laterSavepoints.get(at).hadWritten", "one.hasWritten()", NONE_WRITTEN),
+    "not its write": (STEP, "hasChangedRows && isUsedByWork()", "hasChangedRows", "OutsideTheBlock"),
+    "needless question": (STEP, "mustAsk &&", "", "takes_no_question"),
+    "row count": ("RowCounts", "&& hasRows(results.get(i))", "", ROW_COUNTS),
+    "verb": ("RowCounts", "isChange.get(i) &&", "", ROW_COUNTS),
+    "empty statement": ("RowCounts", "results.size() == isChange.size()", "i < isChange.size()",
+                        ROW_COUNTS),
+    "rewritten batch": ("RowCounts", "== Statement.SUCCESS_NO_INFO", "> 0", ROW_COUNTS),
+    "later result": ("RowCounts", "PgjdbcAdapter.results(statement)", "List.of()", ROW_COUNTS),
+    "verb after WITH": ("Control", 'words.indexOf("with") == 0', "false", ROW_COUNTS),
+    "warning": ("Job", "if (isMarked() &&", "if (false &&", "if_one_of_its_writes"),
+    "own transaction": (STEP, "(isJobsOwn || job", "(job", "CarriesTheMark"),
+    "progress": (PART, "!control.equals(Control.FETCH)", "false", "each_statement_is_progress"),
+    "fetch": (PART, "!control.equals(Control.FETCH)", "true", "onlyFetching"),
     "finish": ("Job", "note(before -> before.with(Finish.CALLED));", "", "onlyFinish"),
     "cancel": ("OpenTransaction", "SqlErrors.attempt(statement::cancel);", "", "a_loss_cancels"),
 }
@@ -53,12 +71,8 @@ RULES = {
 def test_a_removed_rule_is_noticed(rule, place, request, tmp_path):
     name, intact, broken, part = RULES[rule]
     [case] = [one for one in (*orders.CASES, *orders.TRAPS, "everyMethod") if part in one]
-    text = (CLIENT / f"core/src/main/java/fencedb/{name}.java").read_text()
-    text, count = re.subn(r"\s+".join(map(re.escape, intact.split())), broken, text)
-    assert count == 1
-    (mutant := tmp_path / f"{name}.java").write_text(text)
     *java, path, main = orders.command()
-    path = f"{compiled((mutant,), 'jdbc', *built_client('jdbc'))}:{path}"
+    path = f"{mutated(name, intact, broken, tmp_path)}:{path}"
 
     with contextlib.closing(Players([*java, path, main])) as players:
         with pytest.raises(AssertionError) as noticed:

@@ -1,5 +1,6 @@
 package fencedb;
 
+import com.google.gson.JsonParser;
 import fencedb.FenceException.Contended;
 import fencedb.FenceException.Unavailable;
 import java.io.BufferedReader;
@@ -7,17 +8,21 @@ import java.io.InputStreamReader;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Proxy;
 import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.sql.Connection;
 import java.sql.DriverManager;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.time.Duration;
+import java.time.LocalDate;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.OptionalLong;
+import java.util.TimeZone;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
@@ -112,11 +117,73 @@ final class LeaseCases extends Handler {
 
   void testAJobDoesNotWaitForItsCaller() {
     key.acquire(
-        owner ->
-            fails(
-                Contended.class,
-                ":" + ProcessHandle.current().pid(),
-                () -> key.waitFor(HOUR).once(1, job -> {})));
+        owner -> {
+          Exception busy =
+              fails(
+                  Contended.class,
+                  ":" + ProcessHandle.current().pid(),
+                  () -> key.waitFor(HOUR).once(1, job -> {}));
+          same(true, ((Contended) busy).isHeldByCaller());
+        });
+  }
+
+  void testEachSkipIsLoggedWithItsReason() {
+    key.once(9, owner -> {});
+    key.once(HOUR, owner -> {});
+    key.once(9, owner -> {});
+    key.once(8, owner -> {});
+    key.once(HOUR, owner -> {});
+    key.acquire(owner -> key.once(9, job -> {}));
+    same(
+        List.of(
+            "INFO tick 9 of \"app/k\", because it is done",
+            "WARNING tick 8 of \"app/k\", because the later tick 9 is done",
+            "INFO the run of \"app/k\", because it last ran less than 3600.0 s ago",
+            "WARNING tick 9 of \"app/k\", because it is done; the caller itself holds the key"),
+        log.stream()
+            .filter(line -> line.contains("skipped"))
+            .map(line -> line.replaceAll(" .* skipped", ""))
+            .toList());
+  }
+
+  void testADateIsItsMidnightInUtcInEveryTimeZone() throws Exception {
+    TimeZone before = TimeZone.getDefault();
+    TimeZone.setDefault(TimeZone.getTimeZone("Pacific/Kiritimati"));
+    try {
+      String vectors = Files.readString(Path.of(System.getProperty("ticks")));
+      for (var date :
+          JsonParser.parseString(vectors).getAsJsonObject().getAsJsonObject("dates").entrySet()) {
+        Key daily = fence.key("app", date.getKey());
+        same(true, daily.once(LocalDate.parse(date.getKey()), owner -> {}));
+        same(false, daily.once(date.getValue().getAsLong(), owner -> {}));
+      }
+      same(List.of(true, 0L), List.of(logged("it is done") > 0, logged("later tick")));
+    } finally {
+      TimeZone.setDefault(before);
+    }
+  }
+
+  void testALeaderIsStuckWhileItsWorkOutlastsTheLoss() throws Exception {
+    var hangs = new CompletableFuture<Boolean>();
+    var terms = new AtomicInteger();
+    try (var brief = new Fence(this::connect, SHORT, null)) {
+      Leader leader =
+          brief
+              .key("app", "k")
+              .leader(
+                  owner -> {
+                    terms.incrementAndGet();
+                    hangs.join(); // This ignores the interrupt.
+                  });
+      until(() -> terms.get() == 1);
+      same(false, leader.isStuck());
+      sql("SELECT fence.fence_depose('app', 'k')");
+      until(() -> logged("stuck: ") > 0);
+      same(List.of(true, 1), List.of(leader.isStuck(), terms.get()));
+      hangs.complete(true);
+      until(() -> terms.get() > 1);
+      same(false, leader.isStuck());
+    }
   }
 
   void testCloseEndsWaitsAndLetsWorkFinishAndLeavesNothing() throws Exception {
@@ -254,7 +321,7 @@ final class LeaseCases extends Handler {
     try (var brief = new Fence(connector, SHORT, null)) {
       until(brief.key("app", "k").leader(owner -> {})::isLeader);
       same(true, starts.get(3) - starts.get(2) >= 7 * Timing.SECOND); // 6 s at most without it
-      same(1L, logged("^outage: .*connectTimeout"));
+      same(1L, logged(" outage:  .*connectTimeout"));
     } finally {
       end.complete(connect());
     }
@@ -348,7 +415,7 @@ final class LeaseCases extends Handler {
 
   @Override
   public void publish(LogRecord event) {
-    log.add(event.getMessage());
+    log.add(event.getLevel() + " " + event.getMessage());
   }
 
   @Override

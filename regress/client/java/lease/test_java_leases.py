@@ -4,17 +4,19 @@ import re
 from pathlib import Path
 
 import pytest
+import variant
 from java_programs import java_command, jdbc_url, jdk_tool
 from program import LONGEST, Program
 
 SOURCE = Path(__file__).with_name("LeaseCases.java")
+TICKS = variant.TOP / "regress/conformance/vectors/ticks.json"
 CASES = re.findall(r"void (test\w+)", SOURCE.read_text(encoding="utf-8"))
 LONG = {"testAttemptsToConnectThatHangAreSpacedButNotCapped": pytest.mark.long}
 
 
 @pytest.fixture(name="jvm", scope="module")
 def one_jvm():
-    _, *arguments = java_command("fencedb.LeaseCases", SOURCE)
+    _, *arguments = java_command("fencedb.LeaseCases", SOURCE, options=[f"-Dticks={TICKS}"])
     command = jdk_tool("java", "boot4"), *arguments
     with contextlib.closing(Program(command, takes_orders=True)) as program:
         yield program

@@ -6,6 +6,7 @@ import re
 from pathlib import Path
 
 import pytest
+from client.java.mutant import mutated
 from commands import succeed
 from java_programs import CLIENT, QUICK_START, class_path, java_command, jdk_tool
 from marks import first_in_gate
@@ -23,6 +24,19 @@ BARE = re.compile(r"""(spring-(aop|beans|context|core|expression|jcl|jdbc|tx)
     | spring-boot(-autoconfigure|-flyway|-jdbc|-persistence|-sql|-transaction)?
     | HikariCP | postgresql | commons-logging | slf4j-api | micrometer-(commons|observation)
     | jspecify | (flyway|jackson|jakarta.annotation)-.*)-\d""", re.VERBOSE)
+
+
+# rule: (class, what stands there, what is put in its place, the case that must then fail)
+RULES = {
+    "own transaction": ("FencedMethod", "if (isJob())", "if (false)", "AListenersWriteFails"),
+    "caller's transaction": ("OwnTransaction", "!run.ofCaller.contains(one)", "true", "OnlyANew"),
+    "rolled back": ("JobVerdict", "steps.finish() == Finish.AT_COMMIT", "false", "RollbackOnly"),
+    "read-only": ("HookedStep", "job.markEarly();", "", "LostAtOnce"),
+    "role": ("HookedTransaction", "role.addAround(trip, one::addToCommit)", "one.addToCommit(trip)",
+             "SetARole"),
+    "time zone": ("TickExpression", "LocalDate.now(ZoneId.of(zone))", "LocalDate.now()", "todayIs"),
+    "held by the caller": ("Skips", "busy.isHeldByCaller() ||", "", "CallerHoldsTheKey"),
+}
 
 
 def command(main, boot, options, keep=lambda jar: True):
@@ -72,6 +86,17 @@ def test_case(outcomes, case):
     outcome = (outcomes / case).read_text()
     if outcome != "passed":
         pytest.fail(outcome, pytrace=False)
+
+
+@pytest.mark.long("mutants")
+@pytest.mark.parametrize("rule", RULES)
+def test_a_removed_rule_is_noticed(rule, tmp_path):
+    *change, part = RULES[rule]
+    [case] = [one for one in CASES if part.lower() in one.lower()]
+    with database("sql") as options:
+        *java, path, main = command("shop.Cases", "boot4", [*options, f"-Donly={case}"])
+        succeed(*java, f"{mutated(*change, tmp_path)}:{path}", main, tmp_path)
+    assert (tmp_path / case).read_text() != "passed"
 
 
 @pytest.mark.parametrize("boot", first_in_gate(["boot3", "boot4"]))

@@ -3,6 +3,7 @@ package shop;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import ch.qos.logback.classic.Level;
 import ch.qos.logback.classic.Logger;
 import ch.qos.logback.classic.spi.ILoggingEvent;
 import ch.qos.logback.core.read.ListAppender;
@@ -43,7 +44,10 @@ import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
 
-/** Runs every case, and writes its outcome to a file of its name. Also has what cases share. */
+/**
+ * Runs every case, or only the one in the property `only`, and writes its outcome to a file of its
+ * name. Also has what cases share.
+ */
 abstract class Cases {
   @Retention(RetentionPolicy.RUNTIME)
   @interface Case {}
@@ -64,6 +68,7 @@ abstract class Cases {
           List.of(
               new AnnotationCases(),
               new TransactionCases(),
+              new JobCases(),
               new EntityCases(),
               new EscapeCases(),
               new AsyncCases(),
@@ -73,7 +78,7 @@ abstract class Cases {
         Method[] methods = cases.getClass().getDeclaredMethods();
         Arrays.sort(methods, Comparator.comparing(Method::getName));
         for (Method method : methods) {
-          if (method.isAnnotationPresent(Case.class)) {
+          if (method.isAnnotationPresent(Case.class) && isChosen(method.getName())) {
             Files.writeString(
                 Path.of(arguments[0], method.getName()), outcome(() -> method.invoke(cases)));
           }
@@ -81,13 +86,17 @@ abstract class Cases {
       }
       for (Class<?> bean : CheckCases.class.getDeclaredClasses()) {
         var fails = bean.getAnnotation(CheckCases.Fails.class);
-        if (fails != null) {
+        if (fails != null && isChosen(bean.getSimpleName())) {
           Files.writeString(
               Path.of(arguments[0], bean.getSimpleName()),
               outcome(() -> assertStartFails(fails.value(), pool(), bean)));
         }
       }
     }
+  }
+
+  private static boolean isChosen(String name) {
+    return System.getProperty("only", name).equals(name);
   }
 
   /** On a thread of its own, so that a failed case leaves no owner current for the next. */
@@ -203,14 +212,20 @@ abstract class Cases {
   }
 
   static List<String> warningsOf(Runnable action) {
+    return logOf(Level.WARN, action);
+  }
+
+  static List<String> logOf(Level least, Runnable action) {
     var logger = (Logger) LoggerFactory.getLogger("fencedb");
     var events = new ListAppender<ILoggingEvent>();
     events.list = new CopyOnWriteArrayList<>();
     events.start();
     logger.addAppender(events);
+    logger.setLevel(least);
     try {
       action.run();
     } finally {
+      logger.setLevel(null);
       logger.detachAppender(events);
     }
     return events.list.stream().map(ILoggingEvent::getFormattedMessage).toList();

@@ -115,6 +115,14 @@ final class CheckCases extends Cases {
   }
 
   @Fails("must be void")
+  static class TickWithResult {
+    @Fenced(key = "k", tick = "today('UTC')")
+    int run() {
+      return 1;
+    }
+  }
+
+  @Fails("must be void")
   static class ScheduledWithResult {
     @Fenced(key = "k")
     @Scheduled(cron = "-")
@@ -198,6 +206,7 @@ final class CheckCases extends Cases {
         key = "${a.key:k}",
         namespace = "${a.namespace:}",
         waitFor = "${a.wait:}",
+        tick = "${a.tick:}",
         minInterval = "${a.interval:}",
         maxStall = "${a.stall:}",
         maxHold = "${a.hold:}")
@@ -231,6 +240,21 @@ final class CheckCases extends Cases {
             "namespace")
         .forEach(
             (property, message) -> assertStartFails(message, pool(), Configured.class, property));
+  }
+
+  @Case
+  void aBadTickFails() {
+    start(pool(), Configured.class, "a.tick=today('UTC').minusDays(#id)").close();
+    Map.of(
+            "today('Europe/Berln').minusDays(#id)", "Europe/Berln",
+            "today", "cannot use today",
+            "today()", "cannot use today()",
+            "#day", "no parameter #day",
+            "T(java.time.Instant).now()", "not java.time.Instant",
+            "2027-01-31", "would subtract")
+        .forEach(
+            (tick, message) ->
+                assertStartFails(message, pool(), Configured.class, "a.tick=" + tick));
   }
 
   static class CallsItsProxy extends Base {

@@ -8,6 +8,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.concurrent.CompletableFuture;
 import java.util.stream.Stream;
+import net.javacrumbs.shedlock.core.DefaultLockingTaskExecutor;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.LockProvider;
 import net.javacrumbs.shedlock.core.SimpleLock;
@@ -66,6 +67,25 @@ final class ShedLockCases extends Cases {
   @Case
   void shedLockRefusesATransactionOnAnotherDataSource() {
     assertOtherTransactionIsRefused(billing::locked);
+  }
+
+  @Case
+  void aBusyTransactionOutlastsLockAtMostFor() {
+    Duration lease = Duration.ofSeconds(4);
+    try (var fence = new Fence(unpooled()::getConnection, lease, "brief")) {
+      var configuration = new LockConfiguration(Instant.now(), "k", lease, Duration.ZERO);
+      Runnable task =
+          () -> {
+            long end = System.nanoTime() + lease.multipliedBy(9).dividedBy(4).toNanos();
+            while (System.nanoTime() < end) {
+              jdbc.execute("SELECT pg_sleep(0.1)");
+            }
+            save("late");
+          };
+      new DefaultLockingTaskExecutor(new FenceLockProvider(fence))
+          .executeWithLock((Runnable) () -> inTransaction(task), configuration);
+    }
+    assertThat(Admin.stored()).containsExactly("late");
   }
 
   @Case

@@ -42,7 +42,7 @@ import org.springframework.transaction.event.TransactionalEventListener;
 @EnableAsync
 @EnableScheduling
 @EnableSchedulerLock(defaultLockAtMostFor = "10m")
-@Import({V1__Install.class, Shop.Billing.class, Shop.Mailer.class})
+@Import({V1__Install.class, Shop.Billing.class, Shop.Mailer.class, JobCases.Jobs.class})
 class Shop {
   @Entity(name = "invoice")
   static class Invoice {

@@ -15,6 +15,8 @@ final class V1__Install extends BaseJavaMigration {
         statement.execute("SELECT fence.fence_config('evict_after', 100)");
       }
       statement.execute("CREATE TABLE login (name text)");
+      statement.execute(
+          "CREATE TABLE charge (id bigserial PRIMARY KEY, customer int CHECK (customer >= 0))");
       statement.execute("CREATE TABLE invoice (name text PRIMARY KEY)");
       statement.execute(
           """

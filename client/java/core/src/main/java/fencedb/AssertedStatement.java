@@ -1,5 +1,6 @@
 package fencedb;
 
+import fencedb.HookedStep.Ending;
 import java.sql.SQLException;
 import java.sql.Savepoint;
 import java.sql.Statement;
@@ -17,13 +18,13 @@ final class AssertedStatement {
   static @Nullable Object execute(
       OpenTransaction transaction, Control control, @Nullable Statement statement, Call call)
       throws SQLException {
-    transaction.parts.forEach(part -> part.count(control.statements()));
-    transaction.beginStatement(statement);
+    transaction.beginStatement(control, statement);
     try {
       prepare(transaction, control);
       Object result = call.call();
       transaction.follow(
-          result instanceof Savepoint set ? Control.of(control.kind(), set) : control);
+          result instanceof Savepoint set ? Control.of(control.kind(), set) : control,
+          statement != null && RowCounts.hasChangedRows(control, statement, result));
       return result;
     } catch (SQLException e) {
       transaction.failed(SqlErrors.stateOf(e));
@@ -43,7 +44,7 @@ final class AssertedStatement {
       case ROLLBACK_TO ->
           transaction.parts.stream()
               .filter(part -> part.isUndoneBy(control))
-              .forEach(HookedTransaction::beforeRollback);
+              .forEach(part -> part.beforeRollback(Ending.ROLLBACK));
       default -> {} // SET and LOCK go first, because an assertion takes the snapshot.
     }
   }

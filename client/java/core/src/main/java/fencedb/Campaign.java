@@ -184,13 +184,13 @@ final class Campaign {
       if (answer.is("owned")) {
         var lease = new Lease(session, first.request(), writer, answer);
         lease.start();
-        serveFirst(Optional.of(lease));
+        serveFirst(Optional.of(lease), answer);
         outcome = new Contended("key " + name + " is held by " + Text.quoted(session.label), false);
       } else if (answer.values().getOrDefault("state", "busy").equals("busy")) {
         outcome = new Contended("key " + name + " " + obstacle(answer), answer.is("failover"));
         logWait(first, answer);
       } else {
-        serveFirst(Optional.empty());
+        serveFirst(Optional.empty(), answer);
         outcome = null; // The next call began later, so its interval may have passed.
         woken = true;
       }
@@ -225,11 +225,11 @@ final class Campaign {
         && (session.dialer.hasConnected() || call.leads() || call.waitFor() < Timing.FOREVER);
   }
 
-  private void serveFirst(Optional<Lease> result) {
+  private void serveFirst(Optional<Lease> lease, Answer answer) {
     writer = Secret.newWriter();
     placed = false;
     inDoubt = false;
-    queue.remove().result().complete(result);
+    queue.remove().result().complete(new Waiters.Result(lease, answer));
   }
 
   private void goOn() {

@@ -3,20 +3,23 @@ package fencedb;
 import java.sql.SQLException;
 import java.sql.Savepoint;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Set;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /**
- * What a text of SQL does to its transaction. It never tells a read from a write.
+ * What a text of SQL does to its transaction. Whether it is asserted never depends on its verb.
  *
  * @param savepoint the name or the driver's object of the savepoint that it concerns, or ""
  * @param statements how many of its statements can write
+ * @param isChange for each statement, whether it is an INSERT, UPDATE, DELETE or MERGE
  */
-record Control(Kind kind, Object savepoint, int statements) {
+record Control(Kind kind, Object savepoint, int statements, List<Boolean> isChange) {
   /** The first pattern that fits a statement's start decides. Unquoted words are in lower case. */
   enum Kind {
     BEGIN("begin|start"),
@@ -40,11 +43,13 @@ record Control(Kind kind, Object savepoint, int statements) {
     }
   }
 
-  static final Control STATEMENT = new Control(Kind.STATEMENT, "", 1);
+  static final Control STATEMENT = new Control(Kind.STATEMENT, "", 1, List.of(false));
 
   /** More rows of a statement that has already begun. */
   static final Control FETCH = new Control(Kind.STATEMENT, "");
 
+  private static final Control CHANGE = new Control(Kind.STATEMENT, "", 1, List.of(true));
+  private static final Set<String> CHANGING_VERBS = Set.of("insert", "update", "delete", "merge");
   private static final int DECIDING_WORDS = 5;
   private static final String LETTER = "A-Za-z_\\x{80}-\\x{10FFFF}";
   private static final Pattern COMMENT_MARK = Pattern.compile("/\\*|\\*/");
@@ -64,16 +69,14 @@ record Control(Kind kind, Object savepoint, int statements) {
           Pattern.DOTALL);
 
   Control(Kind kind, Object savepoint) {
-    this(kind, savepoint, 0);
+    this(kind, savepoint, 0, List.of(false));
   }
 
   /** Reads the texts of one execution. Only a batch has several. */
   static Control of(List<String> texts) {
     Map<String, Control> read = new HashMap<>(); // A prepared batch repeats one text.
-    return texts.stream()
-        .map(text -> read.computeIfAbsent(text, Control::ofText))
-        .reduce(Control::and)
-        .orElse(STATEMENT);
+    return together(
+        texts.stream().map(text -> read.computeIfAbsent(text, Control::ofText)).toList());
   }
 
   static Control of(Kind kind, Savepoint savepoint) {
@@ -85,7 +88,7 @@ record Control(Kind kind, Object savepoint, int statements) {
   }
 
   private static Control ofText(String text) {
-    return split(text).stream().map(Control::ofWords).reduce(Control::and).orElse(STATEMENT);
+    return together(split(text).stream().map(Control::ofWords).toList());
   }
 
   private static Control ofWords(List<String> words) {
@@ -95,7 +98,7 @@ record Control(Kind kind, Object savepoint, int statements) {
         return switch (kind) {
           case SAVEPOINT, RELEASE, ROLLBACK_TO ->
               new Control(kind, words.get(words.size() - 1).replaceAll("\"(\"?)", "$1"));
-          case STATEMENT -> STATEMENT;
+          case STATEMENT -> CHANGING_VERBS.contains(words.get(0)) ? CHANGE : STATEMENT;
           default -> new Control(kind, "");
         };
       }
@@ -103,20 +106,28 @@ record Control(Kind kind, Object savepoint, int statements) {
     return STATEMENT;
   }
 
-  private Control and(Control next) {
-    if (kind.compareTo(Kind.MIXED) <= 0 || next.kind.compareTo(Kind.MIXED) <= 0) {
+  private static Control together(List<Control> parts) {
+    if (parts.size() <= 1) {
+      return parts.isEmpty() ? STATEMENT : parts.get(0);
+    }
+    List<Kind> kinds = parts.stream().map(Control::kind).toList();
+    if (Collections.min(kinds).compareTo(Kind.MIXED) <= 0) {
       return new Control(Kind.MIXED, "");
     }
-    Kind last = kind.compareTo(next.kind) > 0 ? kind : next.kind;
-    return new Control(last, "", statements + next.statements);
+    return new Control(
+        Collections.max(kinds),
+        "",
+        parts.stream().mapToInt(Control::statements).sum(),
+        parts.stream().flatMap(part -> part.isChange.stream()).toList());
   }
 
-  /** The first words of each statement. */
+  /** Returns the first words of each statement. Its main verb stands in the place of a WITH. */
   private static List<List<String>> split(String text) {
     List<List<String>> statements = new ArrayList<>();
     List<String> words = new ArrayList<>();
     Matcher tokens = TOKEN.matcher(text);
     String previous = "";
+    int depth = 0; // This counts the open parentheses.
     // The END of a function's BEGIN ATOMIC commits nothing.
     boolean inBody = false;
     for (int at = 0; tokens.find(at); ) {
@@ -137,11 +148,22 @@ record Control(Kind kind, Object savepoint, int statements) {
       } else if (words.size() < DECIDING_WORDS) {
         words.add(word);
       }
+      if (depth == 0 && previous.equals(")")) {
+        replaceWithByVerb(words, word);
+      }
+      depth += word.equals("(") ? 1 : word.equals(")") ? -1 : 0;
       previous = word;
     }
     statements.add(words);
     statements.removeIf(List::isEmpty);
     return statements;
+  }
+
+  /** Takes the word after a closing parenthesis. Within a WITH clause, that is AS or a comma. */
+  private static void replaceWithByVerb(List<String> words, String word) {
+    if (words.indexOf("with") == 0 && !word.matches("as|,")) {
+      words.set(0, CHANGING_VERBS.contains(word) ? word : "select");
+    }
   }
 
   /** Finds the end of a block comment, which may contain others. */

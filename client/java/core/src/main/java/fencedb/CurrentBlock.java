@@ -1,6 +1,7 @@
 package fencedb;
 
 import fencedb.FenceException.Refused;
+import fencedb.Request.Schedule;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.ArrayList;
@@ -34,10 +35,12 @@ final class CurrentBlock {
     this.job = job;
   }
 
-  /** Makes the lease's owner current on this thread, until {@link #exit}. */
-  static CurrentBlock enter(Lease lease, boolean isJob) {
-    Hold hold = Hold.enter(lease, isJob);
-    CurrentBlock block = new CurrentBlock(hold, isJob ? hold.job : null);
+  /**
+   * Makes the lease's owner current on this thread, until {@link #exit}. Only a job has a schedule.
+   */
+  static CurrentBlock enter(Lease lease, @Nullable Schedule schedule) {
+    Hold hold = Hold.enter(lease, schedule);
+    CurrentBlock block = new CurrentBlock(hold, schedule == null ? null : hold.job);
     List<Entry> entries = new ArrayList<>(ENTRIES.get());
     entries.add(new Entry(block, false));
     ENTRIES.set(entries);
@@ -120,13 +123,20 @@ final class CurrentBlock {
     hold.require();
   }
 
-  void finish(Connection connection) throws SQLException {
-    if (hold.job == null) {
+  /** Returns the job that the work may finish. */
+  Job requireJob() throws SQLException {
+    Job running = hold.job;
+    if (running == null) {
       throw new IllegalStateException("finish needs a job, but " + lease().name + " has none");
     }
     require();
+    return running;
+  }
+
+  void finish(Connection connection) throws SQLException {
+    Job running = requireJob();
     try {
-      hold.job.finish(connection);
+      running.finish(connection);
     } catch (SQLException e) {
       throw hold.explain(e);
     }
@@ -155,7 +165,7 @@ final class CurrentBlock {
     ENTRIES.set(
         ENTRIES.get().stream().filter(one -> one.isCarried || !one.block.isEnded()).toList());
     try {
-      if (failure == null && job != null && job.isFinishedByWork()) {
+      if (job != null && (job.isMarked() || (failure == null && job.isFinishedByWork()))) {
         return; // The run counts, whatever has happened since.
       }
       // A refusal in place of an unknown outcome would invite a retry that writes twice.

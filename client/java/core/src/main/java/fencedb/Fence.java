@@ -21,7 +21,7 @@ import org.jspecify.annotations.Nullable;
  * <pre>{@code
  * var fence = new Fence(() -> DriverManager.getConnection(url));
  * DataSource source = Fence.followOwner(pool);
- * fence.key("cron", "bill").once(Duration.ofHours(22), owner -> bill(source));
+ * fence.key("cron", "bill").once(LocalDate.now(zone), owner -> bill(source));
  * }</pre>
  */
 public final class Fence implements AutoCloseable {
@@ -132,8 +132,8 @@ public final class Fence implements AutoCloseable {
 
   /**
    * Asserts the current owners in a transaction at once, for an ORM that may flush the block's
-   * changes after its end. The transaction then keeps their keys, and a job stays due if it rolls
-   * back. In autocommit or outside a block, this does nothing.
+   * changes after its end. The transaction then keeps their keys, and a job counts it as a write if
+   * it rolls back. In autocommit or outside a block, this does nothing.
    *
    * @param connection the transaction's connection
    * @return whether the connection comes from {@link #followOwner}. If not, nothing is asserted.
@@ -144,6 +144,26 @@ public final class Fence implements AutoCloseable {
       return false;
     }
     connection.unwrap(HookedConnection.class).enlist();
+    return true;
+  }
+
+  /**
+   * Makes a job done exactly when a transaction commits, for a framework that runs the job's work
+   * in one. Its COMMIT then carries the mark, also after SET ROLE, and the job stays due if it
+   * rolls back. If the work has called {@link Owner#finish}, that decides instead. This sends
+   * nothing.
+   *
+   * @param owner the job's owner
+   * @param connection the transaction's connection
+   * @return whether the connection comes from {@link #followOwner}. If not, nothing changes.
+   * @throws SQLException if the connection is in autocommit, or the key is known to be lost
+   * @throws IllegalStateException if the owner runs no job
+   */
+  public static boolean finishAtCommit(Owner owner, Connection connection) throws SQLException {
+    if (!isFollowing(connection)) {
+      return false;
+    }
+    connection.unwrap(HookedConnection.class).finishAtCommit(owner.block);
     return true;
   }
 

@@ -39,14 +39,26 @@ public class FenceException extends RuntimeException {
     /** Whether the key waits after a failover. */
     private final boolean failoverWait;
 
+    /** Whether the call was made inside a block of its own key. */
+    private final boolean heldByCaller;
+
     Contended(String message, @Nullable String code, @Nullable Throwable cause) {
       super(message, code, cause);
       this.failoverWait = false;
+      this.heldByCaller = false;
     }
 
     Contended(String message, boolean failoverWait) {
       super(message, "ZF016", null);
       this.failoverWait = failoverWait;
+      this.heldByCaller = false;
+    }
+
+    /** Says of a busy key that the caller itself holds it. */
+    Contended(Contended busy) {
+      super(busy.getMessage() + "; the caller itself holds the key", busy.code(), busy.getCause());
+      this.failoverWait = busy.failoverWait;
+      this.heldByCaller = true;
     }
 
     /**
@@ -56,6 +68,16 @@ public class FenceException extends RuntimeException {
      */
     public boolean isFailoverWait() {
       return failoverWait;
+    }
+
+    /**
+     * Tells whether the call was made inside a block of the same key, or in a transaction that
+     * outlasts one. That is usually a mistake, because the same call can never get the key.
+     *
+     * @return true if the caller itself holds the key
+     */
+    public boolean isHeldByCaller() {
+      return heldByCaller;
     }
   }
 

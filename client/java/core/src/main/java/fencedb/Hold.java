@@ -1,6 +1,7 @@
 package fencedb;
 
 import fencedb.FenceException.Refused;
+import fencedb.Request.Schedule;
 import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.List;
@@ -19,9 +20,9 @@ final class Hold {
   private int blocks = 1;
   private Runnable cancelWatch = () -> {};
 
-  private Hold(Lease lease, boolean isJob) {
+  private Hold(Lease lease, @Nullable Schedule schedule) {
     this.lease = lease;
-    job = isJob ? new Job(lease) : null;
+    job = schedule == null ? null : new Job(lease, schedule);
   }
 
   static @Nullable Lease find(Session session, Name name) {
@@ -33,13 +34,13 @@ final class Hold {
     return null;
   }
 
-  static Hold enter(Lease lease, boolean isJob) {
+  static Hold enter(Lease lease, @Nullable Schedule schedule) {
     for (Hold hold : OF_THREAD.get()) {
       if (hold.lease == lease) {
         return hold.enterAgain();
       }
     }
-    Hold hold = new Hold(lease, isJob);
+    Hold hold = new Hold(lease, schedule);
     ofThread().add(hold);
     return hold;
   }

@@ -1,6 +1,7 @@
 package fencedb;
 
 import fencedb.AssertedStatement.Call;
+import fencedb.HookedStep.Ending;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
@@ -85,11 +86,11 @@ final class HookedConnection {
       commitAsserted();
       return result;
     } catch (RuntimeException | Error e) {
-      failJobs();
+      failJobs("");
       throw e;
     } finally {
       if (transaction != null) {
-        rollBackOrAbort();
+        rollBackOrAbort(Ending.ROLLBACK);
       }
       SqlErrors.attempt(() -> connection.setAutoCommit(true));
       SqlErrors.attempt(() -> setFetchSize(statement, fetchSize));
@@ -146,11 +147,23 @@ final class HookedConnection {
           OpenTransaction open = transaction;
           if (open != null) {
             for (CurrentBlock block : CurrentBlock.all()) {
-              open.join(block).enlist();
+              open.join(block).step.ifPresent(HookedStep::enlist);
             }
           }
           return null;
         });
+  }
+
+  /** Makes the open transaction the job's own. This sends nothing. */
+  void finishAtCommit(CurrentBlock block) throws SQLException {
+    block.requireJob();
+    lock.lock();
+    try {
+      Job.requireTransaction(connection);
+      join().join(block).step.ifPresent(HookedStep::finishAtCommit);
+    } finally {
+      lock.unlock();
+    }
   }
 
   /** A call that stores nothing. It may still be the first to meet an eviction. */
@@ -200,15 +213,16 @@ final class HookedConnection {
         end();
       } else {
         fail(sqlState);
-        rollBackOrAbort();
+        rollBackOrAbort(Ending.ROLLBACK);
       }
     }
   }
 
   /** Ends the transaction in any case, because the next setAutoCommit(true) would commit it. */
-  private void rollBackOrAbort() {
+  private void rollBackOrAbort(Ending ending) {
     try {
       rollBack(
+          ending,
           () -> {
             connection.rollback();
             return null;
@@ -219,12 +233,12 @@ final class HookedConnection {
   }
 
   /** Rolls back. A broken connection's error is dropped, because it would hide the first error. */
-  @Nullable Object rollBack(Call call) throws SQLException {
+  @Nullable Object rollBack(Ending ending, Call call) throws SQLException {
     lock.lock();
     OpenTransaction open = transaction;
     try {
       if (open != null) {
-        open.parts.forEach(HookedTransaction::beforeRollback);
+        open.parts.forEach(part -> part.beforeRollback(ending));
       }
       return call.call();
     } catch (SQLException e) {
@@ -245,13 +259,13 @@ final class HookedConnection {
   /** Neither an abort nor another thread's close may wait for the statement that it is to end. */
   @Nullable Object close(Call call, boolean isAbort) throws SQLException {
     if (!isAbort && !lock.isLocked()) {
-      return rollBack(call);
+      return rollBack(Ending.CLOSE, call);
     }
     call.call();
     OpenTransaction open = transaction;
     if (open != null) {
       SqlErrors.attempt(() -> connection.abort(Runnable::run));
-      rollBackOrAbort();
+      rollBackOrAbort(Ending.CLOSE);
     }
     return null;
   }
@@ -305,15 +319,15 @@ final class HookedConnection {
   }
 
   private static SQLException reject(String message) {
-    failJobs();
+    failJobs("25000");
     return SqlErrors.error("25000", message);
   }
 
   /** Tells the current jobs of a call that could not even be sent, which may have been a write. */
-  static void failJobs() {
+  static void failJobs(String sqlState) {
     for (CurrentBlock block : CurrentBlock.all()) {
       if (block.hold.job != null) {
-        block.hold.job.note(JobSteps::withFailure);
+        block.hold.job.note(steps -> steps.withFailure(sqlState));
       }
     }
   }

@@ -4,6 +4,7 @@ import static java.util.Objects.requireNonNull;
 
 import fencedb.AssertedStatement.Call;
 import fencedb.Control.Kind;
+import fencedb.HookedStep.Ending;
 import java.io.FilterOutputStream;
 import java.io.IOException;
 import java.io.InputStream;
@@ -113,7 +114,7 @@ final class JdbcProxy implements InvocationHandler {
       return call.call();
     } catch (SQLException e) {
       if (name.equals("getConnection")) {
-        HookedConnection.failJobs();
+        HookedConnection.failJobs(SqlErrors.stateOf(e));
       }
       throw e;
     }
@@ -149,7 +150,7 @@ final class JdbcProxy implements InvocationHandler {
           hooked.execute(() -> Control.of(Kind.RELEASE, (Savepoint) arguments[0]), null, call);
       case "rollback" ->
           arguments.length == 0
-              ? hooked.rollBack(call)
+              ? hooked.rollBack(Ending.ROLLBACK, call)
               : hooked.execute(
                   () -> Control.of(Kind.ROLLBACK_TO, (Savepoint) arguments[0]), null, call);
       default -> hooked.pass(call);

@@ -20,12 +20,14 @@ final class Job {
 
   static final String FINISH = "SELECT fence.fence_finish(" + Lease.ARGUMENTS + ", ?)";
 
-  private final Lease lease;
+  final Lease lease;
+  private final String description;
   private final AtomicReference<JobSteps> steps = new AtomicReference<>(JobSteps.NONE);
   private volatile State state = State.WORKING;
 
-  Job(Lease lease) {
+  Job(Lease lease, Request.Schedule schedule) {
     this.lease = lease;
+    description = schedule.describe(lease.name);
   }
 
   JobSteps steps() {
@@ -45,17 +47,24 @@ final class Job {
 
   void finish(Connection connection) throws SQLException {
     note(before -> before.with(Finish.CALLED));
-    if (connection.getAutoCommit()) {
-      throw SqlErrors.error("25P01", "finish needs the transaction that holds the job's writes");
-    }
+    requireTransaction(connection);
     try (PreparedStatement statement = connection.prepareStatement(FINISH)) {
       bind(statement, 1);
       statement.execute();
     }
   }
 
+  static void requireTransaction(Connection connection) throws SQLException {
+    if (connection.getAutoCommit()) {
+      throw SqlErrors.error("25P01", "finish needs the transaction that holds the job's writes");
+    }
+  }
+
+  /**
+   * Whether the run is marked by the transaction that the work has chosen. It may ask the server.
+   */
   boolean isFinishedByWork() {
-    return steps().finish() == Finish.CALLED && isMarkedInDatabase();
+    return steps().finish() != Finish.NONE && isMarkedInDatabase();
   }
 
   /** With the step "failed", fence_finish only reads the mark. */
@@ -74,6 +83,10 @@ final class Job {
     }
   }
 
+  boolean isMarked() {
+    return state == State.MARKED;
+  }
+
   boolean awaitsCommit() {
     return state == State.AWAITS_COMMIT;
   }
@@ -83,28 +96,57 @@ final class Job {
     state = State.MARKED;
   }
 
+  /** Marks the run after its own transaction, which was read-only and could not store the mark. */
+  void markEarly() {
+    try {
+      mark(JobVerdict.of(steps()));
+    } catch (FenceException e) {
+      // The COMMIT has succeeded, so it must not throw. The end of the work decides again.
+    }
+  }
+
   /**
    * Ends the run, after its block and its last transaction. This only logs, because the job's
-   * caller has gone, and an exception would misreport the transaction's own outcome.
+   * caller may have gone, and an exception would misreport the transaction's own outcome.
    */
   void end() {
-    JobVerdict verdict = JobVerdict.of(steps(), List.of());
+    JobVerdict verdict = JobVerdict.of(steps());
+    Log log = lease.session.log;
     try {
       // A COMMIT that got no answer may have stored the mark.
       if (awaitsCommit() && (verdict.isDone() || !isMarkedInDatabase())) {
         mark(verdict);
       }
+    } catch (FenceException.Refused e) {
+      log.warn("not-done", "cannot mark " + description + ", which stays due: " + e.getMessage());
     } catch (FenceException e) {
-      lease.session.log.warn("not-done", "has not marked a run: " + e.getMessage());
+      log.warn("not-done", "has not marked " + description + ": " + e.getMessage());
+    }
+    if (isMarked() && verdict == JobVerdict.DONE_DESPITE_FAILURE) {
+      log.warn(
+          "done-despite-failure",
+          "notes that %s is done, although a transaction %s after its last committed write"
+              .formatted(description, lastFailure()));
     }
     state = State.ENDED;
+  }
+
+  private String lastFailure() {
+    String sqlState = steps().sqlState();
+    return sqlState.isEmpty() ? "was rolled back" : "failed with " + sqlState;
   }
 
   private void mark(JobVerdict verdict) {
     lease.check();
     if (!verdict.isDone()) {
+      String detail =
+          verdict == JobVerdict.NO_WRITE_COMMITTED ? "; a transaction " + lastFailure() : "";
       throw new FenceException(
-          "the job " + lease.name + " is not done and stays due, because " + verdict.reason,
+          "the job "
+              + lease.name
+              + " is not done and stays due, because "
+              + verdict.reason
+              + detail,
           null,
           null);
     }

@@ -3,33 +3,64 @@ package fencedb;
 /**
  * The record of a job's transactions, from which {@link JobVerdict} decides.
  *
+ * @param hasWritten whether a transaction has committed in which the hook saw rows change
  * @param failures how many transactions have tried to write and have not committed
+ * @param lastAbandoned the number of the last failure that the work cannot have seen, or 0
  * @param madeUp how many of the first failures were followed by a commit that held a write lock
+ * @param sqlState that of the last failure which had one and is not made up for, or else empty
  */
-record JobSteps(Finish finish, int failures, int madeUp) {
+record JobSteps(
+    Finish finish,
+    boolean hasWritten,
+    int failures,
+    int lastAbandoned,
+    int madeUp,
+    String sqlState) {
   /** Whether the work has chosen the transaction that marks the job. */
   enum Finish {
     NONE,
     /** The work has called {@link Owner#finish}. Only the server knows whether that committed. */
-    CALLED
+    CALLED,
+    /** The job has a transaction of its own, as a method with {@code @Transactional} has. */
+    AT_COMMIT,
+    /** That transaction has committed. */
+    COMMITTED
   }
 
-  static final JobSteps NONE = new JobSteps(Finish.NONE, 0, 0);
+  static final JobSteps NONE = new JobSteps(Finish.NONE, false, 0, 0, 0, "");
 
   boolean hasFailed() {
     return madeUp < failures;
   }
 
-  JobSteps with(Finish chosen) {
-    return new JobSteps(chosen, failures, madeUp);
+  boolean hasAbandoned() {
+    return madeUp < lastAbandoned;
   }
 
-  JobSteps withFailure() {
-    return new JobSteps(finish, failures + 1, madeUp);
+  /** After a call of finish, nothing else marks the job. */
+  JobSteps with(Finish chosen) {
+    Finish next = finish == Finish.CALLED ? finish : chosen;
+    return new JobSteps(next, hasWritten, failures, lastAbandoned, madeUp, sqlState);
+  }
+
+  JobSteps withWrite() {
+    return new JobSteps(finish, true, failures, lastAbandoned, madeUp, sqlState);
+  }
+
+  /** The work has seen a write fail with that SQLSTATE, or has rolled it back without one. */
+  JobSteps withFailure(String state) {
+    String last = state.isEmpty() && hasFailed() ? sqlState : state;
+    return new JobSteps(finish, hasWritten, failures + 1, lastAbandoned, madeUp, last);
+  }
+
+  /** A write is lost, because the work has closed its connection or has left it open. */
+  JobSteps withAbandoned() {
+    return new JobSteps(finish, hasWritten, failures + 1, failures + 1, madeUp, "");
   }
 
   /** A transaction that held a write lock has committed, after that many failures. */
   JobSteps withMadeUp(int count) {
-    return new JobSteps(finish, failures, Math.max(madeUp, count));
+    return new JobSteps(
+        finish, hasWritten, failures, lastAbandoned, Math.max(madeUp, count), sqlState);
   }
 }

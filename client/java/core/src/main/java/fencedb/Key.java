@@ -5,9 +5,12 @@ import fencedb.FenceException.Refused;
 import fencedb.FenceException.Unavailable;
 import fencedb.Request.Role;
 import fencedb.Request.Schedule;
+import java.lang.System.Logger.Level;
 import java.time.Duration;
+import java.time.LocalDate;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.jspecify.annotations.Nullable;
 
@@ -89,7 +92,7 @@ public final class Key {
 
   /**
    * Runs a job as {@link #acquire} does, unless this tick or a higher one is done. If the job
-   * throws, it stays due.
+   * throws, it stays due. A skip is logged with its reason.
    *
    * @param <E> the job's checked exception
    * @param tick identifies the run, for example by its scheduled time in Unix seconds
@@ -97,10 +100,61 @@ public final class Key {
    * @return true if the job has run, and false if it was not due
    * @throws E if the job throws it
    * @throws Contended if the job is due, but its key is not free within the wait
-   * @throws FenceException as for {@link #acquire}, or if the job's last write was rolled back
+   * @throws FenceException as for {@link #acquire}, or if the job tried to write and none of its
+   *     writes has committed
    */
   public <E extends Throwable> boolean once(long tick, Work<E> work) throws E {
     return run(new Schedule(tick, null), work);
+  }
+
+  /**
+   * Runs a job as {@link #once(long, Work)} does, once for each calendar date.
+   *
+   * @param <E> the job's checked exception
+   * @param date such as {@code LocalDate.now(zone)}. Its tick is its midnight in UTC, in Unix
+   *     seconds.
+   * @param work the job
+   * @return true if the job has run, and false if this date or a later one is done
+   * @throws E if the job throws it
+   * @throws FenceException as for {@link #once(long, Work)}
+   */
+  public <E extends Throwable> boolean once(LocalDate date, Work<E> work) throws E {
+    return once(date, Duration.ZERO, work);
+  }
+
+  /**
+   * Runs a job unless its tick is done or it has run too recently. Use this while a key moves from
+   * an interval to a tick, so that replicas which know only the interval see the run too.
+   *
+   * @param <E> the job's checked exception
+   * @param tick as for {@link #once(long, Work)}
+   * @param minInterval as for {@link #once(Duration, Work)}, or zero for none
+   * @param work the job
+   * @return true if the job has run, and false if it was not due
+   * @throws E if the job throws it
+   * @throws FenceException as for {@link #once(long, Work)}
+   * @throws IllegalArgumentException if the interval is negative
+   */
+  public <E extends Throwable> boolean once(long tick, Duration minInterval, Work<E> work)
+      throws E {
+    long millis = Timing.millis(Timing.nanos("minInterval", minInterval));
+    return run(new Schedule(tick, millis == 0 ? null : millis), work);
+  }
+
+  /**
+   * Like {@link #once(long, Duration, Work)}, with a date as the tick.
+   *
+   * @param <E> the job's checked exception
+   * @param date as for {@link #once(LocalDate, Work)}
+   * @param minInterval as for {@link #once(Duration, Work)}, or zero for none
+   * @param work the job
+   * @return true if the job has run, and false if it was not due
+   * @throws E if the job throws it
+   */
+  public <E extends Throwable> boolean once(LocalDate date, Duration minInterval, Work<E> work)
+      throws E {
+    long days = Objects.requireNonNull(date, "date").toEpochDay();
+    return once(TimeUnit.DAYS.toSeconds(days), minInterval, work);
   }
 
   /**
@@ -152,7 +206,7 @@ public final class Key {
         throw e;
       }
     }
-    return lease.map(taken -> new Entry(CurrentBlock.enter(taken, false)));
+    return lease.map(taken -> new Entry(CurrentBlock.enter(taken, null)));
   }
 
   /** A block that {@link #enter} has begun. */
@@ -192,7 +246,7 @@ public final class Key {
     if (lease.isEmpty()) {
       return false;
     }
-    CurrentBlock.enter(lease.get(), schedule != null).run(work);
+    CurrentBlock.enter(lease.get(), schedule).run(work);
     return true;
   }
 
@@ -203,8 +257,41 @@ public final class Key {
       return Optional.of(held);
     }
     long wait = held == null ? waitFor : 0; // A job must not wait for its own caller.
-    return session.waiters.acquire(
-        session, new Request(name, wait, maxStall, maxHold, schedule, Role.CALL));
+    Waiters.Result result;
+    try {
+      result =
+          session.waiters.acquire(
+              session, new Request(name, wait, maxStall, maxHold, schedule, Role.CALL));
+    } catch (Contended e) {
+      throw isHeldByCaller() ? new Contended(e) : e;
+    }
+    if (schedule != null && result.lease().isEmpty()) {
+      logSkip(schedule, result.answer());
+    }
+    return result.lease();
+  }
+
+  /** The key may be held by this thread, or by a block that was carried to it. */
+  private boolean isHeldByCaller() {
+    Lease held = CurrentBlock.held(session, name);
+    return (held != null && held.isOwned())
+        || CurrentBlock.all().stream()
+            .map(CurrentBlock::lease)
+            .anyMatch(lease -> lease.name.equals(name) && lease.isOwned());
+  }
+
+  private void logSkip(Schedule schedule, Channel.Answer answer) {
+    boolean isOvertaken = "overtaken".equals(answer.values().get("state"));
+    boolean isHeld = isHeldByCaller();
+    session.log.event(
+        isOvertaken || isHeld ? Level.WARNING : Level.INFO,
+        isOvertaken ? "overtaken" : "skipped",
+        "skipped %s, because %s%s"
+            .formatted(
+                schedule.describe(name),
+                schedule.whyNotDue(answer),
+                isHeld ? "; the caller itself holds the key" : ""),
+        null);
   }
 
   private static Schedule every(Duration minInterval) {

@@ -23,6 +23,7 @@ public final class Leader implements AutoCloseable {
   private final Object lock = new Object();
   private volatile Request request;
   private volatile @Nullable Lease term;
+  private volatile @Nullable Lease stuckTerm;
 
   // Only the leader's thread uses these.
   private long workPause;
@@ -53,6 +54,18 @@ public final class Leader implements AutoCloseable {
   public OptionalLong epoch() {
     Lease lease = term;
     return lease != null && lease.isOwned() ? OptionalLong.of(lease.epoch) : OptionalLong.empty();
+  }
+
+  /**
+   * Tells whether work that goes on after the loss of its key keeps this leader from campaigning.
+   * Put this into the liveness check, because only a restart ends such work.
+   *
+   * @return true from the leader's first error {@code stuck} in the log, until the work ends or the
+   *     leader is closed
+   */
+  public boolean isStuck() {
+    Lease lease = stuckTerm;
+    return lease != null && lease.equals(term) && !stopped.isDone();
   }
 
   /**
@@ -87,7 +100,7 @@ public final class Leader implements AutoCloseable {
         long earliest = Clock.now() + Timing.TERM_INTERVAL;
         failure = null;
         try {
-          serve(session.waiters.acquire(session, request).orElseThrow());
+          serve(session.waiters.acquire(session, request).lease().orElseThrow());
         } catch (RuntimeException e) {
           failure = e;
         }
@@ -112,7 +125,7 @@ public final class Leader implements AutoCloseable {
     lease.onLoss(() -> interruptAndWatch(lease));
     session.log.info("acquired", "leads " + lease);
     try {
-      CurrentBlock.enter(lease, false).run(this::runWork);
+      CurrentBlock.enter(lease, null).run(this::runWork);
     } catch (Refused e) {
       // The lease has logged its loss.
     } finally {
@@ -170,6 +183,7 @@ public final class Leader implements AutoCloseable {
     for (long limit = length + (mayBeHealthy ? request.maxStall() : 0);
         !endsWithin(lease, limit);
         limit = length) {
+      stuckTerm = lease;
       session.log.event(
           Level.ERROR,
           "stuck",

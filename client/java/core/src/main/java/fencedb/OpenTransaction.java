@@ -78,19 +78,20 @@ final class OpenTransaction {
   }
 
   /** Begins a call. A loss cancels the statement, if the call has one. */
-  void beginStatement(@Nullable Statement statement) {
+  void beginStatement(Control control, @Nullable Statement statement) {
+    parts.forEach(part -> part.step.ifPresent(step -> step.count(control.statements())));
     state = State.EXECUTING;
     running = statement;
   }
 
   /** Follows a statement that has succeeded. */
-  void follow(Control control) {
+  void follow(Control control, boolean hasChangedRows) {
     hasSetRole |= control.kind() == Control.Kind.ROLE;
-    parts.forEach(part -> part.follow(control));
+    parts.forEach(part -> part.follow(control, hasChangedRows));
   }
 
   void failed(String sqlState) {
-    parts.forEach(part -> part.failed(sqlState));
+    parts.forEach(part -> part.step.ifPresent(step -> step.failed(sqlState)));
   }
 
   void endStatement() {

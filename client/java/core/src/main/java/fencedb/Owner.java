@@ -8,7 +8,7 @@ import java.util.Optional;
 
 /** The owner of a key, for the length of one block. Any thread may call its methods. */
 public final class Owner {
-  private final CurrentBlock block;
+  final CurrentBlock block;
 
   Owner(CurrentBlock block) {
     this.block = block;
@@ -36,7 +36,10 @@ public final class Owner {
     return Optional.ofNullable(lease().loss());
   }
 
-  /** Restarts the clock of {@link Key#maxStall}, as a commit does. It sends and throws nothing. */
+  /**
+   * Restarts the clock of {@link Key#maxStall}, as each statement that succeeds does. It sends and
+   * throws nothing.
+   */
   public void progress() {
     lease().progress();
   }

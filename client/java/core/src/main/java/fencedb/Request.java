@@ -6,7 +6,25 @@ import org.jspecify.annotations.Nullable;
 record Request(
     Name name, long waitFor, long maxStall, long maxHold, @Nullable Schedule schedule, Role role) {
   /** When a job is due. */
-  record Schedule(@Nullable Long tick, @Nullable Long minIntervalMillis) {}
+  record Schedule(@Nullable Long tick, @Nullable Long minIntervalMillis) {
+    /** Names a run of the job in a message. */
+    String describe(Name name) {
+      return (tick == null ? "the run" : "tick " + tick) + " of " + name;
+    }
+
+    /** Gives the reason for an answer of fence_once that skips the job. */
+    String whyNotDue(Channel.Answer answer) {
+      String stored = answer.values().get("tick");
+      if ("overtaken".equals(answer.values().get("state"))) {
+        return "the later tick " + stored + " is done";
+      }
+      return minIntervalMillis == null || String.valueOf(tick).equals(stored)
+          ? "it is done"
+          : "it last ran less than "
+              + Text.seconds(minIntervalMillis * Timing.MILLISECOND)
+              + " ago";
+    }
+  }
 
   enum Role {
     CALL,

@@ -11,8 +11,11 @@ import java.util.concurrent.Future;
 
 /** A session's calls that wait for keys. Its monitor also guards the state of their campaigns. */
 final class Waiters {
-  /** A call that waits. Its result is empty if its job is not due. */
-  record Waiter(Request request, long began, CompletableFuture<Optional<Lease>> result) {
+  /** The answer that has ended a wait, and the lease that it has won unless the job is not due. */
+  record Result(Optional<Lease> lease, Channel.Answer answer) {}
+
+  /** A call that waits. */
+  record Waiter(Request request, long began, CompletableFuture<Result> result) {
     long remaining() {
       return began + request.waitFor() - Clock.now();
     }
@@ -22,8 +25,8 @@ final class Waiters {
   private final Map<Name, Lease> held = new HashMap<>();
   private boolean closed;
 
-  /** Waits for the key. Returns nothing if the request is for a job that is not due. */
-  Optional<Lease> acquire(Session session, Request request) {
+  /** Waits until the key is won, or until its job is known not to be due. */
+  Result acquire(Session session, Request request) {
     var waiter = new Waiter(request, Clock.now(), new CompletableFuture<>());
     if (Thread.currentThread().isInterrupted()) {
       throw interrupted(request, new InterruptedException());
@@ -52,7 +55,7 @@ final class Waiters {
       FenceException error = interrupted(request, e);
       campaign.leave(waiter, error);
       if (!waiter.result().isCompletedExceptionally()) {
-        waiter.result().join().ifPresent(Lease::release);
+        waiter.result().join().lease().ifPresent(Lease::release);
       }
       Thread.currentThread().interrupt();
       throw error;

@@ -12,7 +12,8 @@
  *   <li>Jobs: OpenStep, JobSteps, JobVerdict, Job.
  *   <li>Blocks: Hold, CurrentBlock, Owner, Work.
  *   <li>The hook on the application's connections: JdbcProxy, HookedConnection, OpenTransaction,
- *       HookedTransaction, AssertedStatement, AssertedCommit, Control, RoundTrip.
+ *       HookedTransaction, HookedStep, AssertedStatement, AssertedCommit, AssertingRole, Control,
+ *       RowCounts, RoundTrip.
  *   <li>Entry points: Fence, Key, Leader, Leaders, Installer.
  * </ol>
  */

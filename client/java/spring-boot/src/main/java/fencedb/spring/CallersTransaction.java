@@ -2,6 +2,7 @@ package fencedb.spring;
 
 import fencedb.Fence;
 import java.sql.SQLException;
+import java.util.List;
 import org.springframework.jdbc.UncategorizedSQLException;
 import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -21,21 +22,28 @@ final class CallersTransaction {
       return;
     }
     boolean enlisted = false;
-    for (Object resource : TransactionSynchronizationManager.getResourceMap().values()) {
-      if (resource instanceof ConnectionHolder holder && holder.getConnectionHandle() != null) {
-        try {
-          if (Fence.enlist(holder.getConnection())) {
-            enlisted = true;
-          } else {
-            // Spring also binds the connection of a DataSource that takes no part in the
-            // transaction.
-            Assert.state(holder.getConnection().getAutoCommit(), ELSEWHERE);
-          }
-        } catch (SQLException e) {
-          throw new UncategorizedSQLException("fencing the caller's transaction", null, e);
+    for (ConnectionHolder holder : connections()) {
+      try {
+        if (Fence.enlist(holder.getConnection())) {
+          enlisted = true;
+        } else {
+          // Spring also binds the connection of a DataSource that takes no part in the
+          // transaction.
+          Assert.state(holder.getConnection().getAutoCommit(), ELSEWHERE);
         }
+      } catch (SQLException e) {
+        throw new UncategorizedSQLException("fencing the caller's transaction", null, e);
       }
     }
     Assert.state(enlisted, ELSEWHERE);
+  }
+
+  /** Returns the connections that Spring has bound to this thread. */
+  static List<ConnectionHolder> connections() {
+    return TransactionSynchronizationManager.getResourceMap().values().stream()
+        .filter(ConnectionHolder.class::isInstance)
+        .map(ConnectionHolder.class::cast)
+        .filter(holder -> holder.getConnectionHandle() != null)
+        .toList();
   }
 }

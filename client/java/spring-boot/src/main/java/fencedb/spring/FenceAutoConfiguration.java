@@ -7,6 +7,7 @@ import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.beans.factory.config.BeanDefinition;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.beans.factory.support.BeanDefinitionRegistry;
+import org.springframework.beans.factory.support.BeanDefinitionRegistryPostProcessor;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
@@ -75,6 +76,12 @@ public final class FenceAutoConfiguration {
   @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
   static FencedAdvisor fencedAdvisor(ListableBeanFactory beans, Environment environment) {
     return new FencedAdvisor(beans, environment);
+  }
+
+  /** A post-processor without an order runs after every configuration has been read. */
+  @Bean
+  static BeanDefinitionRegistryPostProcessor fenceOwnTransaction() {
+    return OwnTransaction::register;
   }
 
   @Bean

@@ -18,13 +18,12 @@ import org.jspecify.annotations.Nullable;
  * Fences the tasks of ShedLock 6 and 7. A lock is a key in the namespace {@code shedlock}, whose
  * owner is current on the locking thread until the unlock.
  *
- * <p>{@code lockAtMostFor} becomes {@link Key#maxStall}, so a task keeps its lock while it makes
- * progress. Extending a lock counts as progress, and changes neither duration. {@code
+ * <p>{@code lockAtMostFor} becomes {@link Key#maxStall}, so a task keeps its lock while its
+ * statements succeed. Extending a lock counts as progress, and changes neither duration. {@code
  * lockAtLeastFor} counts from the start of a run, even one that fails, because ShedLock does not
  * report the outcome.
  */
 public final class FenceLockProvider implements LockProvider {
-  private static final System.Logger LOG = System.getLogger("fencedb");
 
   private record Name(Fence fence, String lock) {}
 
@@ -70,20 +69,23 @@ public final class FenceLockProvider implements LockProvider {
   @Override
   public Optional<SimpleLock> lock(LockConfiguration configuration) {
     var name = new Name(fence, configuration.getName());
+    Key key = fence.key("shedlock", configuration.getName());
     Map<Name, Key.Entry> held = OF_THREAD.get();
     Key.Entry earlier = held.get(name);
     if (earlier != null && earlier.owner().loss().isEmpty()) {
+      Skips.log(Level.WARNING, key, "the caller itself holds the key");
       return Optional.empty();
     }
     // The former lock comes first, because taking the key marks the run.
     SimpleLock formerLock =
         former == null ? null : Fence.unfenced(() -> former.lock(configuration)).orElse(null);
     if (former != null && formerLock == null) {
+      Skips.log(Level.INFO, key, "the former provider's lock is held");
       return Optional.empty();
     }
     Optional<Key.Entry> entry = Optional.empty();
     try {
-      entry = enter(configuration);
+      entry = enter(key, configuration);
     } finally {
       if (entry.isEmpty()) {
         unlockFormer(formerLock);
@@ -102,15 +104,12 @@ public final class FenceLockProvider implements LockProvider {
     return lock;
   }
 
-  private Optional<Key.Entry> enter(LockConfiguration configuration) {
+  private static Optional<Key.Entry> enter(Key key, LockConfiguration configuration) {
     try {
-      return fence
-          .key("shedlock", configuration.getName())
-          .maxStall(configuration.getLockAtMostFor())
+      return key.maxStall(configuration.getLockAtMostFor())
           .enter(configuration.getLockAtLeastFor());
     } catch (Contended e) {
-      LOG.log(
-          e.isFailoverWait() ? Level.WARNING : Level.DEBUG, "skipped a run: {0}", e.getMessage());
+      Skips.log(key, e);
       return Optional.empty();
     }
   }

@@ -13,9 +13,12 @@ import java.lang.annotation.Target;
  * except listeners for the end of a transaction. Other threads are fenced only through {@link
  * fencedb.Fence#carry}.
  *
- * <p>If the key is busy, a {@linkplain #minInterval job} or {@code @Scheduled} method is skipped,
- * so it must be void. Any other method throws {@link fencedb.FenceException.Contended}, and so do
- * all during the wait after a failover.
+ * <p>A method with a {@link #tick} or a {@link #minInterval} is a job. A job with its own
+ * {@code @Transactional} is done exactly when that commits, unless the method has thrown.
+ *
+ * <p>If the key is busy, a job or {@code @Scheduled} method is skipped, so it must be void. Any
+ * other method throws {@link fencedb.FenceException.Contended}, and so do all during the wait after
+ * a failover.
  *
  * <p>A caller's open transaction is fenced too, and keeps the key until it ends. If it is not on
  * Fence's DataSource, the call throws {@link IllegalStateException}.
@@ -23,8 +26,9 @@ import java.lang.annotation.Target;
  * <p>Pass an entity's ID, and load the entity in the method. Entities that the caller has loaded
  * under open-in-view are refreshed once the key is taken, or else a warning says why they are not.
  *
- * <p>Creating the bean fails if the method is private, static, final, an initializer or called on
- * {@code this}, or if it returns a stream, a publisher, or a future without {@code @Async}.
+ * <p>Creating the bean fails if the method is private, static, final or an initializer, or if it
+ * returns a stream, a publisher, or a future without {@code @Async}. It also fails for most calls
+ * of the method on {@code this}, which would bypass Spring's proxy.
  *
  * <p>Every attribute may contain {@code ${placeholders}}. A duration has units, as in {@code 500ms}
  * or {@code 1h30m}, or is in ISO 8601, as in {@code PT5S}.
@@ -58,10 +62,23 @@ public @interface Fenced {
   String waitFor() default "";
 
   /**
+   * Makes the method a job, which is skipped if this tick or a later one is done. It is a SpEL
+   * expression over the method's parameters that gives a {@code LocalDate}, a long or an int. For a
+   * daily job, write {@code today('Europe/Berlin')}, which is the date in that time zone.
+   *
+   * <p>An expression without a parameter is also evaluated when the bean is created. A call throws
+   * {@link IllegalArgumentException} if the result has another type. A job that also has a {@link
+   * #minInterval} is skipped if either says so.
+   *
+   * @return an expression, or empty for no tick
+   */
+  String tick() default "";
+
+  /**
    * Makes the method a job, which is skipped if a successful run began within this interval on any
    * replica. A run that fails does not count.
    *
-   * @return a duration, or empty if the method is not a job
+   * @return a duration, or empty for no interval
    */
   String minInterval() default "";
 

@@ -21,6 +21,8 @@ import org.springframework.util.function.SingletonSupplier;
 
 /** Intercepts the calls of {@link Fenced} methods. */
 final class FencedAdvisor implements PointcutAdvisor, MethodInterceptor, Ordered {
+  static final Pointcut POINTCUT = new AnnotationMatchingPointcut(null, Fenced.class, true);
+
   private final ListableBeanFactory beans;
   private final Environment environment;
   private final SingletonSupplier<Fence> fence;
@@ -35,7 +37,7 @@ final class FencedAdvisor implements PointcutAdvisor, MethodInterceptor, Ordered
 
   @Override
   public Pointcut getPointcut() {
-    return new AnnotationMatchingPointcut(null, Fenced.class, true);
+    return POINTCUT;
   }
 
   @Override
@@ -43,7 +45,10 @@ final class FencedAdvisor implements PointcutAdvisor, MethodInterceptor, Ordered
     return this;
   }
 
-  /** Just outside the transaction, so that a call that is not authorized takes no key. */
+  /**
+   * This advisor runs just outside the transaction, so that a call that is not authorized takes no
+   * key.
+   */
   @Override
   public int getOrder() {
     int order = LOWEST_PRECEDENCE;

@@ -4,7 +4,6 @@ import fencedb.Fence;
 import fencedb.FenceException.Contended;
 import fencedb.Key;
 import fencedb.Work;
-import java.lang.System.Logger.Level;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.sql.SQLException;
@@ -35,11 +34,11 @@ import org.springframework.util.ClassUtils;
 
 /** A method with {@link Fenced}: its checks, its attributes and its calls. */
 final class FencedMethod {
-  private static final System.Logger LOG = System.getLogger("fencedb");
 
   private final String namespace;
   private final Function<Object[], String> name;
   private final Optional<Duration> waitFor;
+  private final @Nullable TickExpression tick;
   private final Optional<Duration> minInterval;
   private final Optional<Duration> maxStall;
   private final Optional<Duration> maxHold;
@@ -57,10 +56,13 @@ final class FencedMethod {
       name = key.contains("#") ? new KeyExpression(key, method)::evaluate : arguments -> key;
       waitFor = duration("waitFor", fenced.waitFor(), environment);
       minInterval = duration("minInterval", fenced.minInterval(), environment);
+      String tickText = environment.resolveRequiredPlaceholders(fenced.tick());
+      tick = tickText.isEmpty() ? null : new TickExpression(tickText, method);
+
       maxStall = duration("maxStall", fenced.maxStall(), environment);
       maxHold = duration("maxHold", fenced.maxHold(), environment);
       skippable =
-          minInterval.isPresent()
+          isJob()
               || !AnnotatedElementUtils.findMergedRepeatableAnnotations(method, Scheduled.class)
                   .isEmpty();
       checkInterceptable(method, type);
@@ -69,6 +71,10 @@ final class FencedMethod {
     } catch (IllegalArgumentException | ExpressionException e) {
       throw unusable(method, e.getMessage());
     }
+  }
+
+  private boolean isJob() {
+    return tick != null || minInterval.isPresent();
   }
 
   static boolean isFenced(Method method) {
@@ -143,10 +149,15 @@ final class FencedMethod {
           started.set(true);
           CallersTransaction.enlist();
           staleEntities.refresh(key, owner);
+          if (isJob()) {
+            OwnTransaction.expect(call, owner);
+          }
           result.set(call.proceed());
         };
     try {
-      if (minInterval.isPresent()) {
+      if (tick != null) {
+        tick.once(key, call.getArguments(), minInterval.orElse(Duration.ZERO), work);
+      } else if (minInterval.isPresent()) {
         key.once(minInterval.get(), work);
       } else {
         key.acquire(work);
@@ -157,7 +168,7 @@ final class FencedMethod {
       if (!skippable || started.get() || e.isFailoverWait()) {
         throw e;
       }
-      LOG.log(Level.DEBUG, "skipped a run: {0}", e.getMessage());
+      Skips.log(key, e);
     }
     return result.get();
   }

@@ -2,34 +2,23 @@ package fencedb.spring;
 
 import java.lang.reflect.Method;
 import java.time.temporal.Temporal;
-import java.util.Arrays;
 import java.util.List;
 import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 import org.springframework.context.expression.MethodBasedEvaluationContext;
-import org.springframework.core.DefaultParameterNameDiscoverer;
-import org.springframework.core.ParameterNameDiscoverer;
 import org.springframework.core.convert.TypeDescriptor;
-import org.springframework.expression.EvaluationContext;
 import org.springframework.expression.spel.ExpressionState;
 import org.springframework.expression.spel.SpelNode;
-import org.springframework.expression.spel.ast.CompoundExpression;
-import org.springframework.expression.spel.ast.InlineMap;
-import org.springframework.expression.spel.ast.MethodReference;
 import org.springframework.expression.spel.ast.OpPlus;
-import org.springframework.expression.spel.ast.PropertyOrFieldReference;
 import org.springframework.expression.spel.ast.Ternary;
-import org.springframework.expression.spel.ast.VariableReference;
 import org.springframework.expression.spel.standard.SpelExpression;
-import org.springframework.expression.spel.standard.SpelExpressionParser;
 import org.springframework.expression.spel.support.StandardTypeConverter;
-import org.springframework.util.Assert;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.ObjectUtils;
 
 /** A key in SpEL. */
 final class KeyExpression {
-  private static final ParameterNameDiscoverer NAMES = new DefaultParameterNameDiscoverer();
+
   private static final List<Class<?>> TYPES =
       List.of(String.class, Number.class, UUID.class, Temporal.class);
 
@@ -38,41 +27,18 @@ final class KeyExpression {
 
   KeyExpression(String text, Method method) {
     this.method = method;
-    expression = new SpelExpressionParser().parseRaw(text);
-    checkQuoted(expression.getAST());
-    Object[] arguments = new Object[method.getParameterCount()];
-    Arrays.fill(arguments, "");
-    checkVariables(
-        expression.getAST(), new MethodBasedEvaluationContext(null, method, arguments, NAMES));
+    expression = Expressions.parse(text, method, KeyExpression::refuseBareWord);
   }
 
   /** SpEL takes a bare word for a member of the root object, and a key has none. */
-  private static void checkQuoted(SpelNode node) {
-    Assert.isTrue(
-        !(node instanceof PropertyOrFieldReference || node instanceof MethodReference),
+  private static void refuseBareWord(SpelNode word) {
+    throw new IllegalArgumentException(
         "a key with # is SpEL, so quote its text, as in \"'order-' + #id\"");
-    // The later parts of a.b.c are members of the earlier ones, and a map's keys may be bare.
-    int operands = node instanceof CompoundExpression ? 1 : node.getChildCount();
-    for (int i = 0; i < operands && !(node instanceof InlineMap); i++) {
-      checkQuoted(node.getChild(i));
-    }
-  }
-
-  private static void checkVariables(SpelNode node, EvaluationContext parameters) {
-    if (node instanceof VariableReference) {
-      String name = node.toStringAST().substring(1);
-      Assert.isTrue(
-          name.equals("this") || parameters.lookupVariable(name) != null,
-          "it has no parameter #" + name + "; check the name, and compile with -parameters");
-    }
-    for (int i = 0; i < node.getChildCount(); i++) {
-      checkVariables(node.getChild(i), parameters);
-    }
   }
 
   String evaluate(Object[] arguments) {
     var parameters =
-        new MethodBasedEvaluationContext(null, method, arguments, NAMES) {
+        new MethodBasedEvaluationContext(null, method, arguments, Expressions.NAMES) {
           @Override
           public Object lookupVariable(String name) {
             Object value = super.lookupVariable(name);

@@ -1,0 +1,184 @@
+package fencedb;
+
+import fencedb.JobSteps.Finish;
+import java.sql.Connection;
+import java.util.concurrent.atomic.AtomicBoolean;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Finds out whether one transaction of a job has written, and records its end in the job's steps.
+ */
+final class HookedStep {
+  /** How the application gives up a transaction. */
+  enum Ending {
+    ROLLBACK,
+    /** It closes the connection, or returns it to the pool, so it may have forgotten to commit. */
+    CLOSE
+  }
+
+  /**
+   * The error that has aborted the transaction.
+   *
+   * @param isRepeated whether a further statement has failed since
+   * @param isSeenByWork whether it came while the job's work ran, and nothing has succeeded since
+   */
+  private record Abort(String sqlState, boolean isRepeated, boolean isSeenByWork) {}
+
+  // Every assertion takes a transaction ID, so only the locks tell whether the application wrote.
+  // A table that it has dropped has no row in pg_class.
+  private static final String HOLDS_WRITE_LOCK =
+      """
+      EXISTS (SELECT FROM pg_catalog.pg_locks AS l
+        WHERE l.pid = pg_catalog.pg_backend_pid() AND l.locktype = 'relation'
+          AND l.mode NOT IN ('AccessShareLock', 'RowShareLock')
+          AND NOT EXISTS (SELECT FROM pg_catalog.pg_class AS c WHERE c.oid = l.relation
+            AND (c.relkind IN ('i', 'I', 'S', 't')
+              OR c.relnamespace = pg_catalog.to_regnamespace('fence_internal'))))\
+      """;
+
+  private static final String ASK_FOR_WRITE_LOCK = "SELECT 1 WHERE " + HOLDS_WRITE_LOCK;
+
+  private final Job job;
+  private final Connection connection;
+  private int statements;
+  private @Nullable Abort abort;
+  private boolean isEnlisted;
+  private volatile boolean isJobsOwn;
+  // The work has changed rows, and no rollback to a savepoint has undone that.
+  private volatile boolean hasWritten;
+  // The job had so many failures when its work last sent a statement here.
+  private volatile int failuresBefore;
+
+  // The server answers these two with the COMMIT.
+  private boolean holdsWriteLock;
+  private boolean carriesMark;
+
+  HookedStep(Job job, Connection connection) {
+    this.job = job;
+    this.connection = connection;
+  }
+
+  boolean hasWritten() {
+    return hasWritten;
+  }
+
+  /** Notes that a framework may hold changes that it has not sent, which a rollback would lose. */
+  void enlist() {
+    isEnlisted = true;
+  }
+
+  /** Makes the job done exactly when this transaction commits. */
+  void finishAtCommit() {
+    isJobsOwn = true;
+    job.note(steps -> steps.with(Finish.AT_COMMIT));
+  }
+
+  /** Counts statements that are about to be sent. */
+  void count(int count) {
+    statements += count;
+    if (count > 0 && isUsedByWork()) {
+      failuresBefore = job.steps().failures();
+    }
+  }
+
+  void succeeded(boolean hasChangedRows) {
+    hasWritten = hasWritten || (hasChangedRows && isUsedByWork());
+    // With the driver's autosave, a transaction goes on after an error.
+    abort = abort == null ? null : new Abort(abort.sqlState, abort.isRepeated, false);
+  }
+
+  /** What the job's caller sends in the same transaction does not count for the job. */
+  private boolean isUsedByWork() {
+    return CurrentBlock.all().stream().anyMatch(block -> job.equals(block.hold.job));
+  }
+
+  void failed(String sqlState) {
+    Abort first = abort;
+    boolean isWorking = !job.awaitsCommit();
+    abort =
+        first == null
+            ? new Abort(sqlState, false, isWorking)
+            : new Abort(first.sqlState, true, first.isSeenByWork || isWorking);
+  }
+
+  void rolledBackToSavepoint(boolean hadWritten) {
+    hasWritten = hadWritten;
+    abort = null;
+  }
+
+  /** The best that the job's record can become if this transaction commits. */
+  JobSteps ifCommitted(JobSteps steps) {
+    return afterCommit(steps, true);
+  }
+
+  private JobSteps afterCommit(JobSteps steps, boolean withWriteLock) {
+    JobSteps after = hasWritten ? steps.withWrite() : steps;
+    after = hasWritten || withWriteLock ? after.withMadeUp(failuresBefore) : after;
+    return isJobsOwn ? after.with(Finish.COMMITTED) : after;
+  }
+
+  /** Adds the job's statements, with the mark if this COMMIT is what makes the job done. */
+  void addToCommit(RoundTrip trip) {
+    JobSteps steps = job.steps();
+    if (steps.hasFailed() && !hasWritten) {
+      trip.add(ASK_FOR_WRITE_LOCK, RoundTrip.NO_PARAMETERS, row -> holdsWriteLock = row != null);
+    }
+    if ((isJobsOwn || job.awaitsCommit()) && JobVerdict.of(ifCommitted(steps)).isDone()) {
+      boolean needsLock = !JobVerdict.of(afterCommit(steps, false)).isDone();
+      String sql =
+          Job.FINISH
+              + HookedTransaction.IF_WRITABLE
+              + (needsLock ? " AND " + HOLDS_WRITE_LOCK : "");
+      trip.add(sql, job::bind, row -> carriesMark = row != null);
+    }
+  }
+
+  void committed() {
+    job.note(steps -> afterCommit(steps, holdsWriteLock));
+    if (carriesMark) {
+      job.marked();
+    } else if (isJobsOwn) {
+      job.markEarly();
+    }
+  }
+
+  /**
+   * Tells the job what a rollback is about to lose.
+   *
+   * @param isReadOnly whether the server has said that the transaction cannot write
+   */
+  void beforeRollback(Ending ending, boolean isReadOnly) {
+    Abort error = abort;
+    boolean isSeenByWork =
+        (error != null && error.isSeenByWork) || (ending == Ending.ROLLBACK && !job.awaitsCommit());
+    // Once the job has written, a rollback that its work has seen cannot change the verdict.
+    boolean mustAsk = !(isSeenByWork && job.steps().hasWritten());
+    boolean losesWrite =
+        error != null
+            ? countsAsWrite(error)
+            : !isReadOnly && (hasWritten || isEnlisted || (mustAsk && mayHoldWriteLock()));
+    if (losesWrite) {
+      String sqlState = error == null ? "" : error.sqlState;
+      job.note(isSeenByWork ? steps -> steps.withFailure(sqlState) : JobSteps::withAbandoned);
+    }
+  }
+
+  /**
+   * An aborted transaction has no locks left to ask for. It counts as a write, unless its only
+   * statement has violated a constraint, which is how a job finds that its row is there already.
+   */
+  private boolean countsAsWrite(Abort error) {
+    return !error.sqlState.startsWith("23") || error.isRepeated || statements > 1 || isEnlisted;
+  }
+
+  /** Asks the server, unless the key is lost, in which case the connection may be about to end. */
+  private boolean mayHoldWriteLock() {
+    var holds = new AtomicBoolean(true);
+    if (job.lease.loss() == null) {
+      RoundTrip trip = new RoundTrip();
+      trip.add(ASK_FOR_WRITE_LOCK, RoundTrip.NO_PARAMETERS, row -> holds.set(row != null));
+      SqlErrors.attempt(() -> trip.send(connection));
+    }
+    return holds.get();
+  }
+}

@@ -1,0 +1,25 @@
+package fencedb.spring;
+
+import fencedb.FenceException.Contended;
+import java.lang.System.Logger.Level;
+
+/**
+ * Logs the runs that are skipped because their key is busy. The core logs those that are not due.
+ */
+final class Skips {
+  private static final System.Logger LOG = System.getLogger("fencedb");
+
+  private Skips() {}
+
+  /** It is a warning if no other replica may be doing the work. */
+  static void log(Object key, Contended busy) {
+    log(
+        busy.isHeldByCaller() || busy.isFailoverWait() ? Level.WARNING : Level.INFO,
+        key,
+        String.valueOf(busy.getMessage()));
+  }
+
+  static void log(Level level, Object key, String reason) {
+    LOG.log(level, "skipped a run of {0}, because {1}", key, reason);
+  }
+}
