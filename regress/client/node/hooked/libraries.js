@@ -120,7 +120,9 @@ const libraries = {
       db: undefined,
       rows: async (transaction, text) => (await sequelize.query(text, { transaction }))[0],
       write: (transaction, n) => Note.create({ n }, { transaction }),
-      transaction: (transaction, work) => sequelize.transaction({ transaction }, work),
+      // Sequelize would give a savepoint inside a savepoint the name of the outer one.
+      transaction: (outer, work) =>
+        sequelize.transaction({ transaction: outer?.parent ?? outer }, work),
       close: () => sequelize.close(),
     };
   },
