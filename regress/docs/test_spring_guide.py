@@ -1,4 +1,5 @@
 """docs/guide/spring.md as printed: built by Maven outside the checkout, on the SQL edition."""
+import calendar
 import os
 import re
 import shutil
@@ -6,7 +7,9 @@ import signal
 import subprocess
 import tempfile
 import zipfile
+from datetime import datetime
 from pathlib import Path
+from zoneinfo import ZoneInfo
 
 import psycopg
 import pytest
@@ -24,7 +27,8 @@ pytestmark = [pytest.mark.long, pytest.mark.expects_in_log("fence terminated pro
 # What an IDE would add to the guide's examples.
 IMPORTS = {
     "V2__Fence": ["java.sql.*", "org.flywaydb.core.api.migration.*"],
-    "Relay": ["java.time.*", "org.springframework.context.annotation.*"],
+    "Relay": ["java.time.*", "org.springframework.boot.health.contributor.*",
+              "org.springframework.context.annotation.*"],
     "Nightly": ["java.sql.*", "java.time.*", "javax.sql.*", "org.postgresql.ds.*"],
     "OrdersTest": ["static org.junit.jupiter.api.Assertions.*", "static org.mockito.Mockito.*",
                    "java.util.concurrent.*", "org.junit.jupiter.api.*",
@@ -33,6 +37,7 @@ IMPORTS = {
                    "org.springframework.test.context.bean.override.mockito.*"]}
 QUIET_AND_QUICK = {"JAVA_TOOL_OPTIONS": " ".join(QUICK_START), "REDGATE_DISABLE_TELEMETRY": "true"}
 EACH_SECOND = "* * * * * *"
+THIS_SECOND = "T(java.time.Instant).now().epochSecond"
 
 
 def edit(path, pattern, replacement):
@@ -56,8 +61,10 @@ def follow_guide(shop):
         imports = "".join(f"import {one};\n" for one in ["fencedb.*", *IMPORTS[name.stem]])
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text((package and f"package {package};\n") + imports + block)
-    # The printed schedule and interval remain the defaults.
-    edit(main / "shop/Billing.java", r'(cron|minInterval) = "(.*?)"', r'\1 = "${\1:\2}"')
+    # The application does not start if the liveness check names an indicator that it lacks.
+    (shop / "src/main/resources/application.properties").write_text(*blocks("spring", "properties"))
+    # The printed schedule and tick remain the defaults.
+    edit(main / "shop/Billing.java", r'(cron|tick) = "(.*?)"', r'\1 = "${\1:\2}"')
 
 
 def url_of(server, database):
@@ -101,9 +108,9 @@ def database_without_fence(provider):
 
 @pytest.fixture(name="start_replica")
 def start_executable_jar(shop, provider, db, start, tmp_path):
-    def start_replica(*options):
+    def start_replica(*options, tick=(f"--tick={THIS_SECOND}",)):
         return start("env", "-C", tmp_path, "java", "-jar", shop / "target/shop-1.jar",
-                     f"--cron={EACH_SECOND}", "--minInterval=500ms", *options,
+                     f"--cron={EACH_SECOND}", *tick, *options,
                      environment={**QUIET_AND_QUICK,
                                   "SPRING_DATASOURCE_URL": url_of(provider, db.info.dbname)})
     return start_replica
@@ -173,6 +180,17 @@ def test_a_frozen_replica_stores_nothing_and_a_terminated_one_commits(db, start_
     wait_until(lambda: stored(db, "invoice", first, f"run > {late_run}")
                and stored(db, "relay", first) > relayed, START_UP)
     assert stored(db, "invoice", first, f"run = {late_run}") == 0
+
+
+def test_the_printed_job_succeeds_once_for_a_date(db, start_replica):
+    def today():
+        return calendar.timegm(datetime.now(ZoneInfo("Europe/Berlin")).date().timetuple())
+    began, replica = today(), start_replica(tick=())
+    skip = r'skipped tick (\d+) of "app/billing", because it is done'
+    tick = int(wait_for_text(replica, rf"(?s){skip}.*{skip}")[1])
+
+    runs, dates = stored(db, "invoice", replica), {began, today()}  # It may be midnight.
+    assert tick in dates and 1 <= runs <= len(dates)
 
 
 @pytest.mark.expects_in_log("not_asserted")

@@ -17,7 +17,7 @@ class Billing {
     this.invoices = invoices;
   }
 
-  @Scheduled(cron = "0 0 3-23 * * *")
+  @Scheduled(cron = "0 0 * * * *")
   @Transactional
   public void bill() {
     invoices.saveAll(due());
