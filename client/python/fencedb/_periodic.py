@@ -85,7 +85,7 @@ class Periodic(Background):
                 self.log_failure(run, error, " after it was abandoned")
                 return run.end
             due = self.count_failure(run)
-            self.log_failure(run, error, f", and the next is due in {max(due - now(), 0):.1f} s")
+            self.log_failure(run, error, f", so the job pauses for {max(due - now(), 0):.1f} s")
             return due
         finally:
             with self.handover:

@@ -64,7 +64,7 @@ def not_done(job: JobSteps) -> FenceError:
         why = "the transaction given to finish was rolled back; a retry must call finish again"
     elif found is Verdict.DUE_WITHOUT_COMMITTED_WRITE:
         why = (f"{caught_failure(job)}, and the hook has seen no write of the job commit; commit"
-               " its writes before the work returns")
+               " its writes before the work returns, or call finish if the job is done without them")
     else:
         why = ("a transaction of the job is still open or was rolled back, perhaps after an ignored"
                " error, or the server has crashed since; commit the job's last transaction, or call"
