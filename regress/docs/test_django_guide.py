@@ -70,7 +70,7 @@ def settle(project, queue, order):
     deliver(project)
 
 
-def test_ten_added_lines_make_a_fenced_nightly_job(project):
+def test_eleven_added_lines_make_a_fenced_nightly_job(project):
     def lines():
         return [f"{path}: {line}" for path in sorted(project.folder.rglob("*.py"))
                 for line in path.read_text().splitlines() if line]
@@ -79,7 +79,7 @@ def test_ten_added_lines_make_a_fenced_nightly_job(project):
     before = lines()
     project.follow_guide(last="mysite/settings.py")
     changes = [line[0] for line in difflib.ndiff(before, lines()) if line[0] != " "]
-    assert set(changes) == {"+"} and len(changes) <= 10
+    assert set(changes) == {"+"} and len(changes) <= 11
 
     migrate(project)
     shell(project, f"""if True:
@@ -100,6 +100,8 @@ def test_ten_added_lines_make_a_fenced_nightly_job(project):
         job()
         job()""")
     assert project.rows("SELECT orders FROM shop_report") == [(0,)]
+    assert project.rows("SELECT convert_from(value, 'UTF8')::bigint %% 86400"
+                        " FROM fence.fenced_values WHERE name = %s", "fence.tick") == [(0,)]
 
 
 @pytest.mark.expects_in_log("not_asserted")

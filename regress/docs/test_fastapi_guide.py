@@ -64,6 +64,22 @@ def test_what_escapes_the_hook_is_reported_and_then_refused(project):
     check_sweep("docs/guide/fastapi.md", "orders", project.db)
 
 
+def test_the_daily_job_skips_its_second_call(project):
+    (project.folder / "twice.py").write_text("""if True:
+        import asyncio
+        from daily import keys, remind
+
+        async def main():
+            async with keys:
+                await remind()
+                await remind()
+
+        asyncio.run(main())""")
+    project.run("twice")
+
+    assert project.rows("SELECT count(*) FROM sweep") == [(1,)]
+
+
 @pytest.mark.parametrize("hooked", [True, False])
 def test_the_unit_test_passes_only_with_the_hook(project, hooked):
     if not hooked:

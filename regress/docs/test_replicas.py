@@ -1,7 +1,10 @@
 """The handles of each framework's guide, in several replicas of its web server.
 
 Their tables are protected, so each row also shows that the hook has asserted the handle's key."""
+import contextlib
+import re
 import signal
+from http.client import HTTPConnection
 
 import pytest
 from docs.guide_project import CHORES, START_UP, Project, signal_group
@@ -16,6 +19,17 @@ SERVERS = {"django": ["gunicorn", "django.core.wsgi:get_wsgi_application()", "--
                       "--bind=127.0.0.1:0"],
            "fastapi": ["uvicorn", "main:app", "--host=127.0.0.1", "--port=0"],
            "nestjs": ["main.js"], "fastify": ["main.js"]}
+# These are appended to the project's files. The work hangs for good, and ignores a cancellation.
+HANGS = {"django": {
+    "shop/chores.py": "import time\ndef send_outbox(): print('hangs'); time.sleep(3600)",
+    "mysite/settings.py": "ROOT_URLCONF, ALLOWED_HOSTS = 'shop.health', ['*']",
+    "shop/health.py": "from django.urls import path\nurlpatterns = [path('live', live)]",
+}, "fastapi": {"chores.py": """import asyncio, contextlib
+async def send_outbox(db):
+    print('hangs')
+    while True:
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.sleep(3600)"""}}
 
 
 @pytest.fixture(name="project", params=SERVERS)
@@ -99,3 +113,23 @@ def test_missed_ticks_are_not_made_up(project):
     wait_for_tick(project, missed + 1)
 
     assert missed not in ticks(project)
+
+
+@pytest.mark.parametrize("project", HANGS, indirect=True)
+def test_the_liveness_check_fails_when_work_is_stuck(project):
+    def status():
+        with contextlib.closing(HTTPConnection(address, timeout=LONGEST)) as connection:
+            connection.request("GET", "/live")
+            return connection.getresponse().status
+
+    for name, code in HANGS[project.guide].items():
+        with (project.folder / name).open("a") as file:
+            file.write(code)
+    replica = start_replica(project, lease="4s")
+    wait_until(lambda: "hangs" in replica.said(), START_UP)
+    address = wait_until(lambda: re.search(r"http://(127\S+) ", replica.said()))[1]
+    assert status() == 200
+
+    project.db.execute("SELECT fence.fence_depose('shop', 'relay')")
+
+    wait_until(lambda: status() == 503)

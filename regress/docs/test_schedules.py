@@ -75,7 +75,8 @@ class Recipe(NamedTuple):
 
 
 def crontab():
-    command = block("fence run").split(maxsplit=5)[5]
+    # The date is fixed, because the test may run at midnight.
+    command = replaced(block("fence run").split(maxsplit=5)[5], "date -I", "date -I -d 2027-01-31")
     return Recipe({
         "line.sh": replaced(command, "postgresql://db.example.com/app", "postgresql:///fence"),
         "make-report": "#!/bin/sh\nexec psql -Xc \"INSERT INTO report VALUES ('epoch')\"\n"})
@@ -208,7 +209,7 @@ def test_pg_cron_repeats_the_run_of_the_second_day(kind, workers, fault):
             server.sql(f"ALTER ROLE {INSTALLER} CREATEROLE")
         procedure = block("CREATE PROCEDURE")
         install(block("CREATE TABLE report") + block("CREATE ROLE")
-                + replaced(procedure, "now()", "now() - interval '1 day'"))
+                + replaced(procedure, "now()", "(now() - interval '1 day')"))
         grant, *schedule = block("cron.schedule").splitlines(keepends=True)
         server.sql("CREATE EXTENSION pg_cron;" + grant
                    + re.sub("'.*?'", "'@reboot'", "".join(schedule), count=1)

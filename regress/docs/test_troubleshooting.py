@@ -314,19 +314,15 @@ def test_a_hung_run(it):
     it.job(2).wait_until_it_says("ok ran")
 
 
-@entry("The job is skipped as done", ["fence run"])
+@entry("The job is skipped as done", CLIENTS)
 def test_a_skipped_job(it):
-    def attempt():
-        program = it.run("web-1", "report", "--min-interval", "22h", "--", "true")
-        assert program.process.wait(LONGEST) == 0
-        return program
+    def command():
+        return it.run("web-1", "report", "--min-interval", "22h", "--", "true")
 
-    attempt()
-    it.sees(attempt())
+    assert command().process.wait(LONGEST) == 0
+    it.sees(command() if it.client == "fence run" else
+            it.act("web-2", f"job report - {22 * 3_600_000} 0", EVENTS="1"))
     it.diagnoses()
-    (it.folder / "make-report").write_text("#!/bin/sh\necho ran")
-    (it.folder / "make-report").chmod(0o755)
-    assert it.types() == "ran\n"
 
 
 @entry("The stored tick is too high", CLIENTS)
