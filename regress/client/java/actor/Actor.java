@@ -18,11 +18,13 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.logging.Handler;
 import java.util.logging.LogRecord;
 import java.util.logging.Logger;
+import org.jspecify.annotations.NullUnmarked;
 
 /**
  * Java's actor for the scenes; see ../../scenes/README.md. It is in the client's package because a
  * scene uses one owner from many threads, and releases a leader's key from outside.
  */
+@NullUnmarked
 final class Actor extends Handler {
   private static final Logger LOGGER = Logger.getLogger("fencedb");
 

@@ -19,10 +19,12 @@ import java.util.Deque;
 import java.util.Properties;
 import java.util.concurrent.ConcurrentLinkedDeque;
 import javax.sql.DataSource;
+import org.jspecify.annotations.NullUnmarked;
 import org.newsclub.net.unix.AFUNIXSocketAddress;
 import org.newsclub.net.unix.AFUNIXSocketFactory;
 
 /** Connects to the libpq URL of a scene, and stands in for the application's pool. */
+@NullUnmarked
 public final class Database {
   /** Finds each port's socket in one folder, as libpq does. */
   public static final class Sockets extends AFUNIXSocketFactory {

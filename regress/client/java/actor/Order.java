@@ -8,8 +8,10 @@ import java.time.temporal.ChronoUnit;
 import java.util.List;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
+import org.jspecify.annotations.NullUnmarked;
 
 /** One line of the actor's input. Its words are those after the verb. */
+@NullUnmarked
 record Order(String id, String verb, List<String> words, CompletableFuture<Boolean> go) {
   private static final PrintStream OUT = new PrintStream(System.out, true, StandardCharsets.UTF_8);
 

@@ -8,8 +8,10 @@ import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.HashMap;
 import java.util.Map;
+import org.jspecify.annotations.NullUnmarked;
 
 /** The steps of one order {@code job}. */
+@NullUnmarked
 final class Steps {
   private final Database database;
   private final Order order;

@@ -9,8 +9,10 @@ import java.sql.Savepoint;
 import java.time.Duration;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
+import org.jspecify.annotations.NullUnmarked;
 
 /** Plays the steps of a case in cases.txt. */
+@NullUnmarked
 final class Cases extends Player {
   private final Duration shortLease = Duration.ofMillis(order.get("shortLease").getAsLong());
 

@@ -33,12 +33,14 @@ import java.util.logging.Logger;
 import javax.sql.DataSource;
 import javax.sql.rowset.serial.SerialBlob;
 import javax.sql.rowset.serial.SerialClob;
+import org.jspecify.annotations.NullUnmarked;
 
 /**
  * Calls every method of every interface that a DataSource leads to, on the real driver. For an
  * owner that must be refused, none may send anything, unless it is known to be harmless. For
  * anyone, none may hand out an unwrapped object that leads to a connection.
  */
+@NullUnmarked
 final class EveryMethod extends Player {
   /** These read the catalog or a large object, change a setting, or roll back. */
   private static final String HARMLESS =

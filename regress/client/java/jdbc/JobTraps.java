@@ -8,8 +8,10 @@ import java.sql.SQLException;
 import java.sql.Statement;
 import java.time.Duration;
 import java.util.List;
+import org.jspecify.annotations.NullUnmarked;
 
 /** What only JDBC can do to a job's verdict or its progress. Its methods are tests, as in Traps. */
+@NullUnmarked
 final class JobTraps extends OneConnection {
   private int tick;
 

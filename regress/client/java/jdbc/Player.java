@@ -28,9 +28,11 @@ import java.util.logging.LogRecord;
 import java.util.logging.Logger;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
+import org.jspecify.annotations.NullUnmarked;
 import org.postgresql.ds.PGSimpleDataSource;
 
 /** Takes the orders of Players in stage.py, and has what the cases and the traps share. */
+@NullUnmarked
 class Player {
   private static final BufferedReader INPUT =
       new BufferedReader(new InputStreamReader(System.in, UTF_8));

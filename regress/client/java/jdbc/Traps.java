@@ -24,9 +24,11 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import javax.sql.DataSource;
+import org.jspecify.annotations.NullUnmarked;
 import org.postgresql.PGConnection;
 
 /** What only JDBC can do. Each public method is a test, and test_jdbc.py calls some others. */
+@NullUnmarked
 final class Traps extends OneConnection {
   private static final String INSERT = "INSERT INTO note VALUES (?)";
 

@@ -47,7 +47,7 @@ RULES = {
     "seen error": (STEP, "(error != null && error.isSeenByWork) ||", "", "WithoutARollback"),
     "autosave": (STEP, "abort.isRepeated, false", "abort.isRepeated, true", "WithoutARollback"),
     "undone write": (PART, "laterSavepoints.get(at).hadWritten", "one.hasWritten()", NONE_WRITTEN),
-    "not its write": (STEP, "hasChangedRows && isUsedByWork()", "hasChangedRows", "OutsideTheBlock"),
+    "not its write": (STEP, "&& isUsedByWork());", ");", "OutsideTheBlock"),
     "needless question": (STEP, "mustAsk &&", "", "takes_no_question"),
     "row count": ("RowCounts", "&& hasRows(results.get(i))", "", ROW_COUNTS),
     "verb": ("RowCounts", "isChange.get(i) &&", "", ROW_COUNTS),

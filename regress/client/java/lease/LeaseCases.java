@@ -39,8 +39,10 @@ import java.util.logging.Handler;
 import java.util.logging.LogRecord;
 import java.util.logging.Logger;
 import java.util.regex.Pattern;
+import org.jspecify.annotations.NullUnmarked;
 
 /** What no scene can show. Each line of the input has the name of a case and a JDBC URL. */
+@NullUnmarked
 final class LeaseCases extends Handler {
   private static final Logger LOGGER = Logger.getLogger("fencedb");
   private static final Duration HOUR = Duration.ofHours(1);

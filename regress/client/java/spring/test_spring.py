@@ -34,6 +34,8 @@ RULES = {
     "read-only": ("HookedStep", "job.markEarly();", "", "LostAtOnce"),
     "role": ("HookedTransaction", "role.addAround(trip, one::addToCommit)", "one.addToCommit(trip)",
              "SetARole"),
+    "Hibernate's insert": ("RowCounts", "returned == null", "true", "threeStarts"),
+    "progress": ("HookedTransaction", "!control.equals(Control.FETCH)", "false", "lockAtMostFor"),
     "time zone": ("TickExpression", "LocalDate.now(ZoneId.of(zone))", "LocalDate.now()", "todayIs"),
     "held by the caller": ("Skips", "busy.isHeldByCaller() ||", "", "CallerHoldsTheKey"),
 }

@@ -100,6 +100,13 @@ final class JobCases extends Cases {
         });
   }
 
+  private void failApart() {
+    var apart =
+        new TransactionTemplate(shop.getBean(TransactionTemplate.class).getTransactionManager());
+    apart.setPropagationBehavior(TransactionTemplate.PROPAGATION_REQUIRES_NEW);
+    apart.executeWithoutResult(status -> charge(-1));
+  }
+
   private static void afterCommit(Runnable listener) {
     TransactionSynchronizationManager.registerSynchronization(
         new TransactionSynchronization() {
@@ -169,13 +176,10 @@ final class JobCases extends Cases {
 
   @Case
   void aCommittedJobIsDoneAlthoughAListenersWriteFails() throws IOException {
-    var apart =
-        new TransactionTemplate(shop.getBean(TransactionTemplate.class).getTransactionManager());
-    apart.setPropagationBehavior(TransactionTemplate.PROPAGATION_REQUIRES_NEW);
     Fence.Action<IOException> job =
         () -> {
           save("a");
-          afterCommit(() -> apart.executeWithoutResult(status -> charge(-1)));
+          afterCommit(this::failApart);
         };
     assertThat(
             warningsOf(
@@ -258,6 +262,12 @@ final class JobCases extends Cases {
           jobs.read(++tick, () -> save("joined"));
           status.setRollbackOnly();
         });
+    assertThat(wasDue()).isTrue();
+    Runnable catches = () -> assertThatThrownBy(this::failApart);
+    inTransaction(
+        () ->
+            assertThatThrownBy(() -> jobs.read(++tick, catches))
+                .hasMessageContaining("tried to write"));
     assertThat(wasDue()).isTrue();
     assertThat(Admin.stored()).containsExactly("apart");
   }

@@ -32,17 +32,17 @@ final class Campaign {
   private final Name name;
   private final long began = Clock.now();
 
-  // Guarded by session.waiters.
+  // The monitor of session.waiters guards these.
   private final Deque<Waiter> queue = new ArrayDeque<>();
   private @Nullable FenceException outcome;
   private Runnable cancelPause = () -> {};
   private boolean polling;
   private boolean woken;
-  private boolean placed; // the writer is in the line, or owns the key
+  private boolean placed; // The writer is in the line, or owns the key.
 
-  // Only for the channel's thread.
+  // Only the channel's thread uses these.
   private Secret writer = Secret.newWriter();
-  private boolean inDoubt; // a poll of this writer got no answer
+  private boolean inDoubt; // A poll of this writer got no answer.
   private boolean answered;
   private boolean over;
   private long position;

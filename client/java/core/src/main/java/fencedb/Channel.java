@@ -38,8 +38,8 @@ final class Channel {
   private final boolean renews;
   private volatile @Nullable Connection connection;
   private volatile boolean closed;
-  private long dueAt; // of the running task
-  private long silentAt; // when a new connection last missed a deadline
+  private long dueAt; // The running task was due then.
+  private long silentAt; // A new connection last missed a deadline then.
   private long unanswered;
 
   Channel(Dialer dialer, Log log, boolean renews) {
@@ -109,7 +109,8 @@ final class Channel {
     }
     boolean isNew = connection == null;
     Connection open = connect();
-    var settled = new AtomicBoolean(); // by the answer or the deadline, whichever comes first
+    // The answer or the deadline settles the query, whichever comes first.
+    var settled = new AtomicBoolean();
     Runnable cancelTimer =
         Threads.after(
             deadline,

@@ -76,7 +76,7 @@ final class Errors {
         && causes(error)
             .anyMatch(
                 e -> e instanceof GeneralSecurityException || e instanceof FileNotFoundException)) {
-      return true; // a certificate
+      return true; // A certificate is missing or invalid.
     }
     return switch (state) {
       case "08001" -> describe(error).matches("08001 (No suitable driver|Invalid ).*");

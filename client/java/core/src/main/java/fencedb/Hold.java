@@ -127,7 +127,7 @@ final class Hold {
     }
   }
 
-  /** The refusal, if the error of a call is one or follows from the loss. Otherwise that error. */
+  /** Returns the refusal if the error is one or follows from the loss, and otherwise the error. */
   SQLException explain(SQLException error) {
     if (error.getCause() instanceof Refused) {
       return error;

@@ -26,7 +26,7 @@ final class HookedConnection {
     this.connection = connection;
   }
 
-  /** Makes the call as it is, or the other one if it concerns an owner. */
+  /** Makes the fenced call if an owner is concerned, and otherwise the plain one. */
   private @Nullable Object either(Call call, Call fenced) throws SQLException {
     lock.lock();
     try {
@@ -46,7 +46,7 @@ final class HookedConnection {
             && (connection.isClosed() || !connection.isWrapperFor(HookedConnection.class)));
   }
 
-  /** A call that runs SQL of the application, which is read only if it concerns an owner. */
+  /** Runs SQL of the application. The text is parsed only if an owner is concerned. */
   @Nullable Object execute(Supplier<Control> text, @Nullable Statement statement, Call call)
       throws SQLException {
     return either(call, () -> fence(text.get(), statement, call));
@@ -103,7 +103,7 @@ final class HookedConnection {
     }
   }
 
-  /** A call that can write only inside a transaction, as to a large object. */
+  /** Makes a call that can write only inside a transaction, as to a large object. */
   @Nullable Object write(Call call) throws SQLException {
     return either(
         call,
@@ -115,7 +115,7 @@ final class HookedConnection {
                 : fence(Control.STATEMENT, null, call));
   }
 
-  /** A call that may run more of an open cursor's query. */
+  /** Makes a call that may run more of an open cursor's query. */
   @Nullable Object fetch(Call call) throws SQLException {
     return either(
         call,
@@ -166,7 +166,7 @@ final class HookedConnection {
     }
   }
 
-  /** A call that stores nothing. It may still be the first to meet an eviction. */
+  /** Makes a call that stores nothing. It may still be the first to meet an eviction. */
   @Nullable Object pass(Call call) throws SQLException {
     try {
       return call.call();
@@ -179,7 +179,7 @@ final class HookedConnection {
     }
   }
 
-  /** A call that commits, which is commit() or setAutoCommit(true). */
+  /** Commits in place of the driver's commit() or setAutoCommit(true). */
   @Nullable Object commit(Call call) throws SQLException {
     return either(
         call,

@@ -140,7 +140,11 @@ final class Job {
     lease.check();
     if (!verdict.isDone()) {
       String detail =
-          verdict == JobVerdict.NO_WRITE_COMMITTED ? "; a transaction " + lastFailure() : "";
+          verdict == JobVerdict.NO_WRITE_COMMITTED
+              ? "; a transaction "
+                  + lastFailure()
+                  + "; if the job is done all the same, call finish in a transaction that commits"
+              : "";
       throw new FenceException(
           "the job "
               + lease.name

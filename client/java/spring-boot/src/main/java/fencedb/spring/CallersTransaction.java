@@ -27,8 +27,7 @@ final class CallersTransaction {
         if (Fence.enlist(holder.getConnection())) {
           enlisted = true;
         } else {
-          // Spring also binds the connection of a DataSource that takes no part in the
-          // transaction.
+          // Spring also binds the connection of a DataSource that takes no part in the transaction.
           Assert.state(holder.getConnection().getAutoCommit(), ELSEWHERE);
         }
       } catch (SQLException e) {

@@ -116,7 +116,7 @@ public final class FenceLockProvider implements LockProvider {
 
   private static void unlockFormer(@Nullable SimpleLock lock) {
     if (lock != null) {
-      Fence.unfenced(lock::unlock); // an enclosing owner may be lost
+      Fence.unfenced(lock::unlock); // An enclosing owner may have lost its key.
     }
   }
 

@@ -11,7 +11,7 @@ final class Skips {
 
   private Skips() {}
 
-  /** It is a warning if no other replica may be doing the work. */
+  /** The skip is a warning if no other replica can be doing the work. */
   static void log(Object key, Contended busy) {
     log(
         busy.isHeldByCaller() || busy.isFailoverWait() ? Level.WARNING : Level.INFO,
