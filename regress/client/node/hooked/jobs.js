@@ -4,6 +4,7 @@ const assert = require('node:assert/strict');
 const { Readable } = require('node:stream');
 const { pipeline } = require('node:stream/promises');
 const { beforeEach, test } = require('node:test');
+const { setTimeout: sleep } = require('node:timers/promises');
 const { Refused, followOwner } = require('fencedb');
 const pg = require('pg');
 const copy = require('pg-copy-streams');
@@ -49,6 +50,16 @@ async function begin(client, ...texts) {
 }
 
 beforeEach(() => ask('DELETE FROM note'));
+
+test("a block waits for Prisma's start, which precedes its first query", async (t) => {
+  // A client that is an ES module loads its engine over many turns. This one would need only one.
+  const { prototype } = require('@prisma/adapter-pg').PrismaPg, { connect } = prototype;
+  t.mock.method(prototype, 'connect', function () { return sleep(50).then(connect.bind(this)); });
+  const { db, write, close } = libraries.prisma(where);
+  t.after(close);
+  assert.equal(await jobs(t).run(() => { write(db, 1).catch(ignore); }), 'done');
+  await stored(1);
+});
 
 for (const [name, open] of Object.entries(libraries)) {
   test(`${name}: a query that starts inside the block belongs to it`, async (t) => {
