@@ -63,7 +63,7 @@ class Periodic(Background):
             return await self.attempt(run)
         # A process that was paused during its campaign has merely asked for an old tick.
         if answer.get("state") in ("done", "overtaken"):
-            log_not_due(run.ownership, answer, is_handled=now() >= run.end)
+            log_not_due(run.ownership, answer, warn_if_overtaken=now() < run.end)
         return run.end
 
     async def next_run(self) -> Run:
@@ -143,8 +143,8 @@ class Periodic(Background):
             self.abandoned.add(run)
             stuck_task, self.ownership = self.task, None
             self.spawn(self.count_failure(run))
-        run.lease.log(logging.ERROR, "abandoned", "abandoned %s, which still runs a lease after its"
-                      " key was lost%s; %s", run.name, whereabouts(run.lease.progress.worker),
+        run.lease.log(logging.ERROR, "abandoned", "abandoned %s, which has not ended since its key"
+                      " was lost%s; %s", run.name, whereabouts(run.lease.progress.worker),
                       "this process runs the job no more until an abandoned run ends, so restart it"
                       if self.is_stuck() else "later runs go on")
         if stuck_task:

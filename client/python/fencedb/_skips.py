@@ -28,33 +28,32 @@ async def is_due(ownership: Ownership, wait: Duration | None,
     answer = await acquire(ownership, seconds("wait", wait))
     if answer["owned"]:
         return True
-    log_not_due(ownership, answer, is_handled=on_overtaken is not None)
+    log_not_due(ownership, answer, warn_if_overtaken=on_overtaken is None)
     if on_overtaken is not None and answer["state"] == "overtaken":
         if inspect.isawaitable(result := on_overtaken(int(answer["tick"]))) and awaits:
             await result
     return False
 
 
-def log_not_due(ownership: Ownership, answer: Answer, is_handled: bool = False) -> None:
-    """`is_handled` is whether the application hears of an overtaken tick in another way."""
+def log_not_due(ownership: Ownership, answer: Answer, warn_if_overtaken: bool) -> None:
     assert ownership.job
     calls = ownership.job.calls
     if answer["state"] == "overtaken":
-        log_skip(ownership, f"the later tick {answer['tick']} is done", not is_handled)
+        log_skip(ownership, f"the later tick {answer['tick']} is done", warn_if_overtaken)
     elif calls.interval_ms is None or answer.get("tick") == str(calls.tick):
         log_skip(ownership, "it is done")
     else:
         log_skip(ownership, f"it last ran less than {calls.interval_ms / 1000:.15g} s ago")
 
 
-def log_skip(ownership: Ownership, reason: str, is_overtaken: bool = False) -> None:
+def log_skip(ownership: Ownership, reason: str, warn_of_overtaking: bool = False) -> None:
     assert ownership.job
     namespace, key = ownership.lease.name
-    level = logging.WARNING if is_overtaken else logging.INFO
+    level = logging.WARNING if warn_of_overtaking else logging.INFO
     if is_held_by_caller(ownership):
         level = logging.WARNING
         reason += "; the caller itself holds the key, so give this job a key of its own"
-    log_event(level, "overtaken" if is_overtaken else "skipped",
+    log_event(level, "overtaken" if warn_of_overtaking else "skipped",
               {"label": ownership.session.label, "namespace": namespace, "key": key},
               "skipped %s of %s, because %s", ownership.job.calls.describe(),
               describe(namespace, key), reason)

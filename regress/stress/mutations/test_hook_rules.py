@@ -29,7 +29,7 @@ RULES = {
                         shared("with_seed")),
     "row count": ("_hook/changed_rows.py", "<= 0:", "< -1:", shared("with_seed")),
     "the hook's failures only": ("_transaction/job_steps.py", "Step(Result.FAILED)",
-                                 "Step(Result.CAUGHT)", (VERDICT, "the_other_ways")),
+                                 "Step(Result.FORGIVABLE)", (VERDICT, "the_other_ways")),
     "left open": (STATE, "self._failure = Result.FAILED", "pass", (VERDICT, "given_up")),
     "mark": ("_hook/end_of_block.py", "not isinstance(transaction, HookedTransaction):\n"
              "            await mark_now(ownership, job, transaction)",

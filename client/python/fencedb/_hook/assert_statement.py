@@ -116,8 +116,10 @@ class HookedCall:
         if self.unasserted():
             await connection.settle()
         autocommits = connection.status() == IDLE and connection.autocommits()
-        if kind in (Kind.ROLE, Kind.SAVEPOINT) if autocommits else kind is Kind.PIPELINE:
-            return
+        if autocommits and kind in (Kind.ROLE, Kind.SAVEPOINT):
+            return  # A transaction of the hook's would change what these do.
+        if not autocommits and kind is Kind.PIPELINE:
+            return  # Its first statement asserts, and the application commits.
         for block in self.blocks:
             block.require()
         if connection.never_commits():  # An assertion would keep the key until the test ends.

@@ -1,9 +1,6 @@
 """One owner's part in one transaction of the application: its state, and what it means for a job.
 
-UNASSERTED ─┬─▶ ASSERTED ─┬─▶ COMMITTING ───┬─▶ ENDED
-            │             └─▶ ROLLING_BACK ─┤
-            └─▶ READ_ONLY ──────────────────┘
-"""
+docs/internals/hooks.md draws the states."""
 from __future__ import annotations
 
 import logging
@@ -157,7 +154,7 @@ class HookedTransaction(FencedTransaction):
         self.pid = self.txid = 0
         self._statements = 0
         self._error: str | None = None  # It is the first SQLSTATE since a statement succeeded.
-        self._failure = Result.CAUGHT  # This is what a rollback of its writes means for a job.
+        self._failure = Result.FORGIVABLE  # This is what a rollback of its writes means for a job.
         self._step = ""
         self._earlier: list[Step] = []  # These steps of the job had ended when this one began.
         self._replaces_earlier = True
@@ -168,7 +165,7 @@ class HookedTransaction(FencedTransaction):
     @staticmethod
     def note_unasserted_error(ownership: Ownership, error: BaseException) -> None:
         if ownership.job:
-            ownership.job.add(Step(Result.CAUGHT, sqlstate=sqlstate(driver_error(error))))
+            ownership.job.add(Step(Result.FORGIVABLE, sqlstate=sqlstate(driver_error(error))))
 
     async def send_assertion(self, at_commit: bool) -> None:
         job, session, me = self.ownership.job, self.ownership.session, self.lease.me
@@ -216,7 +213,7 @@ class HookedTransaction(FencedTransaction):
         return job if job and self._step and not job.has_called_finish else None
 
     def _is_lone_violation(self) -> bool:
-        """That is the usual way to find out that a row exists, so it counts as a read."""
+        """Any constraint's violation counts as a read here, since jobs find duplicates that way."""
         return self._statements == 1 and (self._error or "").startswith("23")
 
     async def _may_have_written(self, run: sql.Run) -> bool:
@@ -271,18 +268,20 @@ class HookedTransaction(FencedTransaction):
         elif job := self._undecided_job():
             # Only a transaction that has written makes up for one that may have failed.
             doubtful = job.results_of(self._earlier) - {Result.COMMITTED}
-            if doubtful == {Result.CAUGHT} and job.has_committed_write:
+            if doubtful == {Result.FORGIVABLE} and job.has_committed_write:
                 self._replaces_earlier = self._has_changed_rows  # Only a warning depends on it.
             elif doubtful:
                 self._replaces_earlier = await self._may_have_written(self.connection.run)
 
     async def before_rollback(self, may_ask: bool) -> None:
         await super().before_rollback(may_ask)
-        if not (job := self._undecided_job()) or self._is_lone_violation() and may_ask:
+        if not (job := self._undecided_job()):
+            return
+        if may_ask and self._is_lone_violation():  # An interruption always counts as a failure.
             return
         has_failed = True
         try:
-            if self._failure is Result.CAUGHT and self._is_verdict_settled(job):
+            if self._failure is Result.FORGIVABLE and self._is_verdict_settled(job):
                 has_failed = self._has_changed_rows or self._error is not None
             elif may_ask:
                 has_failed = await self._may_have_written(self.connection.run)
@@ -291,8 +290,10 @@ class HookedTransaction(FencedTransaction):
                 self._note_failure(job)
 
     def _is_verdict_settled(self, job: JobSteps) -> bool:
-        """Whether a further caught failure would change no verdict, so that it needs no query."""
-        return job.has_committed_write or verdict(job).is_due() and len(self.ownership.hooked) == 1
+        """Whether a further caught failure would change no verdict, so that it needs no query.
+        Another open transaction could make up for the earlier failures, but not for this one."""
+        is_alone = len(self.ownership.hooked) == 1
+        return job.has_committed_write or (is_alone and verdict(job).is_due())
 
     def after_commit(self) -> None:
         super().after_commit()

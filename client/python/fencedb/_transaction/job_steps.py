@@ -13,7 +13,7 @@ class Result(Enum):
 
     UNSEEN = auto()  # Only the database knows, and fence_finish checks it.
     COMMITTED = auto()  # A hook has seen its COMMIT.
-    CAUGHT = auto()  # A hook has seen it fail or roll back. Any committed write forgives that.
+    FORGIVABLE = auto()  # A hook has seen it fail. Any committed write of the job forgives that.
     FAILED = auto()  # It has failed in another way. Only a later transaction makes up for that.
 
 

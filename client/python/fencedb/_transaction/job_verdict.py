@@ -30,7 +30,7 @@ def verdict(job: JobSteps) -> Verdict:
         return Verdict.DONE_IF_FINISH_COMMITTED
     if job.has(Result.FAILED):
         return Verdict.DUE_BY_LAST_TRANSACTION
-    if not job.has(Result.CAUGHT):
+    if not job.has(Result.FORGIVABLE):
         return Verdict.DONE
     if job.has_committed_write:
         return Verdict.DONE_DESPITE_FAILURE
@@ -42,7 +42,7 @@ async def mark(job: JobSteps, lease: Lease, run: Run) -> bool:
     has seen. With the step `failed` it marks nothing, but tells whether `finish` has committed."""
     if verdict(job) not in (Verdict.DONE, Verdict.DONE_DESPITE_FAILURE):
         return await job.calls.finish(run, lease.me, FAILED)
-    steps = [step for step in job.steps() if step.result is not Result.CAUGHT]
+    steps = [step for step in job.steps() if step.result is not Result.FORGIVABLE]
     return await job.calls.finish(run, lease.me, as_text(steps))
 
 
@@ -64,7 +64,7 @@ def not_done(job: JobSteps) -> FenceError:
         why = "the transaction given to finish was rolled back; a retry must call finish again"
     elif found is Verdict.DUE_WITHOUT_COMMITTED_WRITE:
         why = (f"{caught_failure(job)}, and the hook has seen no write of the job commit; commit"
-               " its writes before the work returns, or call finish if the job is done without them")
+               " its writes before the work returns, or call finish if the job needs none")
     else:
         why = ("a transaction of the job is still open or was rolled back, perhaps after an ignored"
                " error, or the server has crashed since; commit the job's last transaction, or call"
