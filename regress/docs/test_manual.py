@@ -25,7 +25,7 @@ RUN_ELSEWHERE = {"cpp.md": {"cpp", "console"}, "cli.md": {"console"}, "go.md": {
                  "monitoring.md": {"pgsql"},  # through client/monitored.py
                  "django.md": {"python"}, "fastapi.md": {"python", "pgsql"},
                  "nestjs.md": {"diff", "ts", "pgsql"}, "fastify.md": {"diff", "ts", "pgsql"},
-                 "spring.md": {"diff", "java", "pgsql", "xml"}}
+                 "spring.md": {"diff", "java", "pgsql", "properties", "xml"}}
 
 
 def each(pages):

@@ -66,7 +66,12 @@ ON_POSTGRESQL = {
 }
 # Java has only the hook. That asserts before the first savepoint, so these end like "a later
 # savepoint rolls back". And all its transactions are the application's, which may outlast a job.
+# Under the hook's rule, a committed write also makes up for a later failure.
 WITH_A_HOOK = {
+    "the last own one fails": ("ran", DONE, 1),
+    "the last one rolls back": ("ran", DONE, 1),
+    "two overlap, and the outer rolls back": ("ran", DONE, 1),
+    "an own one commits inside one that rolls back": ("ran", DONE, 1),
     "the savepoint that asserted rolls back": ("ran", DONE, 0),
     "the savepoint that asserted again rolls back": ("ran", DONE, 1),
     "the savepoint rolls back, and its transaction outlasts the job": ("ran", DONE, 0),
@@ -82,7 +87,8 @@ def play(stage, left_out=()):
                   if not name.startswith(left_out)
                   and (stage.client != "cpp" or ":a" not in one[0])}
     if stage.client == "java":
-        situations |= {name: (situations[name][0], *end) for name, end in WITH_A_HOOK.items()}
+        situations |= {name: (situations[name][0], *end) for name, end in WITH_A_HOOK.items()
+                       if name in situations}
     actor, found = stage.actor(lease=60000), {}
     for number, (name, (steps, *_)) in enumerate(situations.items()):
         key = f"k{number}"
@@ -152,7 +158,7 @@ def logged_skips(actor):
             event = json.loads(line.removeprefix("event "))
             line = event["message"]
             assert "skipped" not in line or (event["event"], event["level"]) == ("skipped", "info")
-        found += re.findall(r"""skipped .*['"](\w)['"].*, because (.*)""", line)
+        found += re.findall(r"""skipped .*['"/](\w)['"].*, because (.*)""", line)
     return found
 
 
