@@ -78,33 +78,11 @@ Campaign::Campaign(std::shared_ptr<SessionState> session, const std::string& ns,
 std::optional<Owner> Campaign::acquire_if_due(const OnOvertaken& on_overtaken) {
   std::optional<Owner> owner = try_acquire();
   if (skipped_) {
-    report_skip(on_overtaken);
+    report_skip(on_overtaken, acquired.holder(*pool_, ns_, key_) != nullptr);
   } else if (!owner) {
     run_out();
   }
   return owner;
-}
-
-void Campaign::report_skip(const OnOvertaken& on_overtaken) const {
-  const std::optional<int64_t>& tick = schedule_.tick;
-  const bool is_overtaken = tick && done_tick_ > tick;
-  std::string reason = "it is done";
-  if (is_overtaken) {
-    reason = "the later tick " + std::to_string(done_tick_.value()) + " is done";
-  } else if (schedule_.min_interval && (!tick || done_tick_ != tick)) {
-    reason = "it last ran less than " + std::to_string(schedule_.min_interval->count()) + " ms ago";
-  }
-  const bool is_held = acquired.holder(*pool_, ns_, key_) != nullptr;
-  if (is_held) {
-    reason += "; the caller itself holds the key, so this call could never run the job";
-  }
-  if (session_->logs_skips || is_held || (is_overtaken && !on_overtaken)) {
-    session_->log("skipped " + (tick ? "tick " + std::to_string(*tick) : "the run") +
-                  " of the key " + name_of(ns_, key_) + ", because " + reason);
-  }
-  if (is_overtaken && on_overtaken) {
-    on_overtaken(done_tick_.value());
-  }
 }
 
 // This is a guess, since the thread may have handed its Owner on. So it is made only for a wait

@@ -37,7 +37,8 @@ class Campaign {
   Json ask();
   Json enter_line(const char* function, Values values);
   void report_wait();
-  void report_skip(const OnOvertaken& on_overtaken) const;
+  // is_held: the calling thread itself owns the key.
+  void report_skip(const OnOvertaken& on_overtaken, bool is_held) const;
   std::string owner_name() const;
   std::string failover_obstacle() const;
   std::shared_ptr<OwnerState> make_owner(int64_t epoch, int64_t last_idx, bool evicted);

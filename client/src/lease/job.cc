@@ -1,4 +1,4 @@
-// The run of a scheduled job, from when its key is won until it is marked as done.
+// A scheduled job: its skip, or its run from when its key is won until it is marked as done.
 #include "client/src/attempts.h"
 #include "client/src/lease/campaign.h"
 #include "client/src/lease/older_jobs.h"
@@ -71,6 +71,27 @@ bool conclude(const OwnerState& owner, const std::string& steps) {
 }
 
 }  // namespace
+
+void Campaign::report_skip(const OnOvertaken& on_overtaken, bool is_held) const {
+  const std::optional<int64_t>& tick = schedule_.tick;
+  const bool is_overtaken = tick && done_tick_ > tick;
+  std::string reason = "it is done";
+  if (is_overtaken) {
+    reason = "the later tick " + std::to_string(done_tick_.value()) + " is done";
+  } else if (schedule_.min_interval && (!tick || done_tick_ != tick)) {
+    reason = "it last ran less than " + std::to_string(schedule_.min_interval->count()) + " ms ago";
+  }
+  if (is_held) {
+    reason += "; the caller itself holds the key, so this call could never run the job";
+  }
+  if (session_->logs_skips || is_held || (is_overtaken && !on_overtaken)) {
+    session_->log("skipped " + (tick ? "tick " + std::to_string(*tick) : "the run") +
+                  " of the key " + name_of(ns_, key_) + ", because " + reason);
+  }
+  if (is_overtaken && on_overtaken) {
+    on_overtaken(done_tick_.value());
+  }
+}
 
 void run_job(Owner* handle, const std::function<void(Owner&)>& job) {
   const std::shared_ptr<OwnerState> owner = Campaign::state_of(*handle);
