@@ -12,7 +12,7 @@ const UNITS = new Map(Object.entries({
 }).flatMap(([spellings, ms]) => spellings.split(' ').map((unit) => [unit, ms])));
 const PART = /(\d+(?:\.\d*)?) *([A-Za-z]+) */g;
 const DURATION = new RegExp(`^(0| *(${PART.source})+)$`);
-const FORMS = "milliseconds, as a number or as text such as '30s' or '1h30m'";
+const FORMS = "as a number or as text such as '30s' or '1h30m'";
 
 /** @type {(name: string, value: unknown) => string} */
 function text(name, value) {
@@ -93,14 +93,15 @@ function duration(value) {
 function timeout(value) {
   const ms = duration(value);
   if (!Number.isNaN(ms)) return ms;
-  throw new TypeError(`timeout must be ${FORMS}, not ${inspect(value)}`);
+  throw new TypeError(`timeout must be milliseconds, ${FORMS}, not ${inspect(value)}`);
 }
 
 /** @param {unknown} value */
 function period(value) {
   const ms = duration(value);
   if (ms >= 1000 && ms % 1000 === 0) return ms;
-  throw new RangeError(`period must be whole seconds, in ${FORMS}, not ${inspect(value)}`);
+  throw new RangeError(`period must be whole seconds, such as '30s' or 30000, not`
+    + ` ${inspect(value)}`);
 }
 
 /** @type {(low: number, high?: number) => (name: string, value: unknown) => number} */
@@ -108,7 +109,7 @@ const milliseconds = (low, high = Infinity) => (name, value) => {
   const ms = duration(value);
   if (ms >= low && ms <= high) return ms;
   const range = high === Infinity ? `at least ${low}` : `${low} to ${high}`;
-  throw new RangeError(`${name} must be ${range} ${FORMS}, not ${inspect(value)}`);
+  throw new RangeError(`${name} must be ${range} ms, ${FORMS}, not ${inspect(value)}`);
 };
 
 /** @type {(type: string) => (name: string, value: unknown) => void} */

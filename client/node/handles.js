@@ -194,13 +194,15 @@ class PeriodicJob {
     }
 
     warnOfOverrun(lease, tick, end, period);
-    const what = `tick ${tick} of`;
-    const run = serve(lease, owner, { work: () => work(owner, tick), retry: true, what, stopping })
-      .catch((error) => logFailedWork(lease, what, error));
+    const what = `tick ${tick} of`, runs = tick === this.#failed.tick ? this.#failed.runs + 1 : 1;
+    const retryAt = () => Math.min(now() + runPause(session.lease, runs), end);
+    const run = serve(lease, owner,
+      { work: () => work(owner, tick), retry: true, what, stopping, retryAt })
+      .catch((error) => logFailedWork(lease, what, error, retryAt()));
     if (await staysStuck(lease, run, stopping)) await this.#abandon(job, run, background);
     else if (await run) return end;
-    this.#failed = { tick, runs: tick === this.#failed.tick ? this.#failed.runs + 1 : 1 };
-    return Math.min(now() + runPause(session.lease, this.#failed.runs), end);
+    this.#failed = { tick, runs };
+    return retryAt();
   }
 
   /**

@@ -21,9 +21,9 @@ const isTrouble = (error) => isOutage(error) || driverError(error) instanceof Co
  * Calls `work` once. Returns `{ result }` if that ends the leading.
  * @param {Lease} lease @param {Owner<unknown>} owner
  * @param {{work: (owner: any) => any, retry?: boolean, pauses?: WorkPauses, what?: string,
- *   stopping?: AbortSignal}} leader the last two are a handle's
+ *   stopping?: AbortSignal, retryAt?: () => number}} leader the last three are a handle's
  */
-async function serve(lease, owner, { work, retry, pauses, what = 'leading', stopping }) {
+async function serve(lease, owner, { work, retry, pauses, what = 'leading', stopping, retryAt }) {
   const { session } = lease, { db } = session.calls, end = session.leases.get(lease), began = now();
   // The successor need not wait for work that is slow to notice a loss.
   lease.signal.addEventListener('abort', () => {
@@ -52,7 +52,7 @@ async function serve(lease, owner, { work, retry, pauses, what = 'leading', stop
     const failed = isDiskFull(error) || !interrupted() && !outage && !isTrouble(error);
     if (isLockedOut(error) || failed && !retry && !isDiskFull(error)) throw error;
     if (failed || !(error instanceof Refused) && error?.name !== 'AbortError') {
-      logFailedWork(lease, what, error);
+      logFailedWork(lease, what, error, stopping?.aborted ? undefined : retryAt?.());
     }
     pauses?.failed(lease, began, failed);
     return null;

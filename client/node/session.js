@@ -50,7 +50,8 @@ class Session {
   async once(namespace, key, ...rest) {
     const omitted = rest[0]?.minInterval !== undefined, tick = omitted ? null : rest.shift();
     if (tick?.constructor === Object || typeof tick === 'function') {
-      throw new TypeError('once needs a tick or the option minInterval; for a lock, use acquire');
+      throw new TypeError('once needs a tick or the option minInterval, and a tick is a value, not'
+        + ' a function; for a lock, use acquire');
     }
     const [options, work] = check.optionsAndWork(rest, true), lease = this.#lease(namespace, key);
     const given = check.options(options, 'wait', 'maxHold', 'signal', 'minInterval', 'onOvertaken');

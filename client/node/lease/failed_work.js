@@ -7,11 +7,16 @@ const { hide } = require('../errors');
 const { workPause } = require('../timing');
 /** @import { Lease } from './states' */
 
-/** @param {Lease} lease @param {string} what has stopped @param {unknown} error */
-function logFailedWork(lease, what, error) {
+/**
+ * @param {Lease} lease @param {string} what has stopped @param {unknown} error
+ * @param {number} [retryAt] the time of the next attempt
+ */
+function logFailedWork(lease, what, error, retryAt) {
+  const next = !retryAt ? ''
+    : `; it tries again in ${(Math.max(retryAt - now(), 0) / 1000).toFixed(1)} s`;
   const reason = hide(error instanceof Error ? `${error}` : inspect(error), lease.writer);
   lease.session.logger.warn('work-failed', `stopped ${what} ${lease}, because its work failed:`
-    + ` ${reason}`, { subject: lease, error, traced: !isOutage(error) });
+    + ` ${reason}${next}`, { subject: lease, error, traced: !isOutage(error) });
 }
 
 class WorkPauses {

@@ -122,10 +122,11 @@ test('with three abandoned runs, a job is stuck until one ends, but can stop', a
 const timeOut = () => Promise.reject(Object.assign(new Error('timeout'), { code: '57014' }));
 
 test('each failed run doubles the pause, without a cap', async (t) => {
-  const [keys] = logging(t, { lease: 400 }), starts = [];
+  const [keys, count] = logging(t, { lease: 400 }), starts = [];
   keys.every('app', newKey(), FOR_EVER, () => starts.push(performance.now()) && timeOut());
   await until(() => starts.length === 7);
   assert.ok(starts.slice(1).every((at, n) => at - starts[n] >= 2 ** (n + 1) * 40 - 1), `${starts}`);
+  assert.ok(count('timeout; it tries again in') > 0);
 });
 
 test('the pause starts afresh at each tick', async (t) => {
