@@ -61,6 +61,9 @@ def programs():
 def test_right_uses_pass_and_wrong_ones_do_not(tmp_path):
     found = dict(programs())
     assert sum("Session(psycopg.connect" in text for text in found.values()) > 5
+    billing, = (text for text in found.values() if text.startswith("# billing.py\n"))
+    found = {name: text.replace("# billing.py, continued\n", billing)
+             for name, text in found.items()}
     report, = (text for text in found.values() if "def report" in text)
     files = {"mypy.ini": SETTINGS, "app.py": APP, "report.py": report, "manual/__init__.py": ""}
     for name, text in found.items():
