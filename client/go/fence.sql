@@ -5064,21 +5064,31 @@ END $$;
 CREATE OR REPLACE FUNCTION fence.fence_step(namespace text, key text, epoch bigint, writer text,
   steps text DEFAULT NULL)
 RETURNS text SECURITY DEFINER LANGUAGE plpgsql AS $$
+#variable_conflict use_variable
 DECLARE
-  me fence_internal.claimant := fence_internal.arguments(namespace, key, epoch, writer);
-  words pg_catalog.text[] := fence_internal.checked_steps(me, steps);
+  words pg_catalog.text[];
   top bigint;
   own bigint;
+  step pg_catalog.text;
 BEGIN
+  -- A hook usually sends no steps. fence_assert then checks the arguments, if it needs to.
+  IF steps COLLATE "C" <> '' THEN
+    words := fence_internal.checked_steps(fence_internal.arguments(namespace, key, epoch, writer),
+      steps);
+  END IF;
   PERFORM fence.fence_assert(namespace, key, epoch, writer);
   top := pg_current_xact_id()::text;
   -- Only a new row version tells the subtransaction's ID, and only its lower 32 bits.
   UPDATE fence_internal.assertion AS a SET lease_ms = a.lease_ms
-  WHERE (a.xact, a.namespace, a.key) = (pg_current_xact_id(), me.ns, me.key)
+  WHERE (a.xact, a.namespace, a.key)
+    = (pg_current_xact_id(), namespace COLLATE "C", key COLLATE "C")
   RETURNING top + ((a.xmin::text::bigint - top) & 4294967295) INTO STRICT own;
-  RETURN concat_ws(' ', concat_ws('.', fence_internal.server_run(), top, own),
-    (SELECT string_agg(w.word, ' ') FROM unnest(words) AS w(word)
-      WHERE fence_internal.step_state(w.word) = 'open elsewhere'));
+  step := concat_ws('.', fence_internal.server_run(), top, own);
+  IF words IS NULL THEN
+    RETURN step;
+  END IF;
+  RETURN concat_ws(' ', step, (SELECT string_agg(w.word, ' ') FROM unnest(words) AS w(word)
+    WHERE fence_internal.step_state(w.word) = 'open elsewhere'));
 END $$;
 
 CREATE OR REPLACE FUNCTION fence.fence_finish(namespace text, key text, epoch bigint, writer text,

@@ -95,14 +95,14 @@ GREET = Read("SELECT current_setting('transaction_isolation') = 'read committed'
 PING = Read("SELECT 1")
 DISTRIBUTED = Read("SELECT EXISTS (SELECT FROM pg_catalog.pg_class WHERE relname = 'distributed'"
                    " AND relnamespace = to_regnamespace('fence_internal'))")
-JOIN = Sql("", "SELECT txid_current(), fence.fence_assert(?, ?, ?, ?)::text")
 BACKEND = Read("", "SELECT pg_backend_pid()::int8, txid_current()")
-ASSERT_WITH_BACKEND = Sql("", "SELECT pg_backend_pid()::int8, txid_current(),"
-                              " fence.fence_assert(?, ?, ?, ?)::text")
+# Fence comes first, because the SQL edition's short path needs a transaction that has no ID yet.
 ASSERT_WITH_ID = Sql("", "SELECT fence.fence_assert(?, ?, ?, ?)::text, txid_current()")
+ASSERT_WITH_BACKEND = Sql("", "SELECT fence.fence_assert(?, ?, ?, ?)::text,"
+                              " pg_backend_pid()::int8, txid_current()")
 # A read-only transaction gets no row. A driver's flag would miss a SET TRANSACTION or a standby.
 ASSERT_IF_WRITABLE, STEP_IF_WRITABLE = (
-    Sql("", f"SELECT pg_backend_pid()::int8, txid_current(), fence.{call}::text"
+    Sql("", f"SELECT fence.{call}::text, pg_backend_pid()::int8, txid_current()"
             " WHERE current_setting('transaction_read_only') = 'off'")
     for call in ("fence_assert(?, ?, ?, ?)", "fence_step(?, ?, ?, ?, ?)"))
 # Whether a backend's transaction has written, apart from its assertions. Each of those takes a

@@ -172,8 +172,10 @@ class HookedTransaction(FencedTransaction):
         if session.pool.sqlite:
             raise self._in_another_database()
         steps = job.steps() if job else []
+        # The database is asked which steps are still open, and the hook has seen the others end.
+        unseen = as_text(step for step in steps if step.result is Result.UNSEEN)
         try:
-            row = await (self.connection.run(sql.STEP_IF_WRITABLE, *me, as_text(steps)) if job
+            row = await (self.connection.run(sql.STEP_IF_WRITABLE, *me, unseen) if job
                          else self.connection.run(sql.ASSERT_IF_WRITABLE, *me))
         except Exception as error:
             if isinstance(refusal_in(error), Refused) and await session.call_from_anywhere(
@@ -184,7 +186,7 @@ class HookedTransaction(FencedTransaction):
         if not row:
             self.state = State.READ_ONLY
             return await self.leave_owner()
-        self.state, (self.pid, self.txid, answer) = State.ASSERTED, row
+        self.state, (answer, self.pid, self.txid) = State.ASSERTED, row
         if job:
             self._step, *still_open = answer.split()
             self._earlier = [step for step in steps

@@ -51,7 +51,7 @@ async def assert_on(ownership: Ownership, connection: object) -> Joined:
     if job:
         joined.xid = await job.take_step(run, me)
     elif not joined.sqlite:
-        joined.xid = (await run(sql.JOIN, *me))[0]
+        _, joined.xid = await run(sql.ASSERT_WITH_ID, *me)
     ownership.lease.progress.restart()
     return joined
 

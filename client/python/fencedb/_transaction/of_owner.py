@@ -106,7 +106,7 @@ class OwnTransaction:
     async def begin_with_backend(self) -> Any:
         """Begins and asserts, and returns the IDs of the server's process and the transaction."""
         if not self.ownership.job:
-            return (await self.begin_with(sql.ASSERT_WITH_BACKEND, *self.lease.me))[:2]
+            return (await self.begin_with(sql.ASSERT_WITH_BACKEND, *self.lease.me))[1:]
         await self.ownership.assert_with(self.begin_with)
         return first(await self.connection.run(sql.BACKEND, (), self.pool.deadline,
                                                self.lease.loss))
