@@ -59,11 +59,12 @@ const OWNERS = 'FROM fence.fence_candidates WHERE namespace = ? AND position = 0
 const isTrue = (text) => text === 'true' || `${text}` === '1';
 
 /**
- * A read-only transaction gets no row. Only the server knows which those are.
+ * A read-only transaction gets no row. Only the server knows which those are. Fence is called
+ * first, because the SQL edition has a shorter way for a transaction that has no ID yet.
  * @type {(name: string, count: number) => Sql}
  */
-const ifWritable = (name, count) => each(`SELECT pg_catalog.pg_backend_pid()::text, ${XID},`
-  + ` fence.${call(name, count)}::text`
+const ifWritable = (name, count) => each(`SELECT fence.${call(name, count)}::text, ${XID},`
+  + ' pg_catalog.pg_backend_pid()::text'
   + " WHERE pg_catalog.current_setting('transaction_read_only') = 'off'", '', WRITER);
 
 const SQL = {

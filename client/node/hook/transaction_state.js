@@ -80,10 +80,11 @@ class HookedTransaction {
 
   /** Asserts the key. @param {Sql} [begin] is sent first, in the same round trip */
   async assert(begin) {
-    const { lease } = this, { send } = this.#connection, earlier = this.ownership.steps?.soFar();
+    const { lease } = this, { send } = this.#connection, { steps } = this.ownership;
+    const earlier = steps?.soFar();
     if (lease.session.sqlite) throw this.#inAnotherDatabase();
-    const { rows: [row] } = await (earlier
-      ? send(SQL.stepIfWritable, [...lease.me, earlier.steps.join(' ')], begin)
+    const { rows: [row] } = await (steps
+      ? send(SQL.stepIfWritable, [...lease.me, steps.unconfirmed.join(' ')], begin)
       : send(SQL.assertIfWritable, lease.me, begin)).catch(async (error) => {
       const isOwned = refusalIn(error) instanceof Refused
         && await lease.session.call(SQL.check, lease.me).catch(() => false);
@@ -92,9 +93,9 @@ class HookedTransaction {
     lease.stallWatch.note();
     this.#enter(row ? 'asserted' : 'read-only');
     if (!row) return this.ownership.detach(this);
-    [this.#pid, this.#xid] = row;
+    [, this.#xid, this.#pid] = row;
     if (!earlier) return;
-    const [step, ...stillOpen] = row[2].split(' ');
+    const [step, ...stillOpen] = row[0].split(' ');
     this.#step = step;
     this.#earlier = { ...earlier, steps: earlier.steps.filter((one) => !stillOpen.includes(one)) };
   }

@@ -34,6 +34,8 @@ class JobSteps {
   /** Whether a hook has seen a transaction change rows and commit. */
   get hasCommittedWrite() { return this.#hasCommittedWrite; }
   get hasFailed() { return this.#failures.size > 0; }
+  /** The steps whose COMMIT no hook has seen. Only these can still be open. */
+  get unconfirmed() { return [...this.#steps].filter((step) => !this.#committed.has(step)); }
 
   /** @param {Cause} cause */
   failure(cause) { return this.#failures.get(cause); }
