@@ -23,14 +23,16 @@ def stretches(work):
     return 10, times, 3 * times
 
 
-def counts(server, pid, works):
-    def total(number):
-        return int(re.search(rb"^totals: (\d+)", (server.folder / f"counts.{pid}.{number}").read_bytes(), re.M)[1])
+def total(dump):
+    return int(re.search(rb"^totals: (\d+)", dump.read_bytes(), re.M)[1])
 
+
+def counts(server, pid, works):
     found = {}
     for i, (name, work) in enumerate(works.items()):
         _, few, many = stretches(work)
-        found[name] = (total(3 * i + 3) - total(3 * i + 2)) / (many - few) / work.entries
+        short, long = (total(server.folder / f"counts.{pid}.{3 * i + mark}") for mark in (2, 3))
+        found[name] = (long - short) / (many - few) / work.entries
     return found
 
 

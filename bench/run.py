@@ -12,7 +12,7 @@ import traceback
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-sys.path.append(str(Path(__file__).resolve().parents[1] / "scripts"))
+sys.path += [str(Path(__file__).resolve().parents[1] / folder) for folder in ("scripts", "regress/support")]
 import plot  # noqa: E402 (the lines before are for these)
 import targets  # noqa: E402
 from figure import Figure  # noqa: E402
@@ -23,7 +23,7 @@ from work import PAYLOAD_BYTES  # noqa: E402
 
 # Each has run(server, scale, report).
 BULK = ("bulk_sql", "bulk_extension", "bulk_sqlite", "bulk_ordinary", "bulk_growth", "bulk_mixed")
-WITH_TARGETS = ("append", "batch", "reads", "traces", "instructions", "claims", "refusals", "protect", "acquire",
+WITH_TARGETS = ("job", "append", "batch", "reads", "traces", "instructions", "claims", "refusals", "protect", "acquire",
                 "quorum", "locks", "sql_edition", "campaigns", "history", "sqlite", *BULK)
 OTHERS = ("blocks", "services", "leases", "layout", "growth", "scaling", "buffers", "clients", "trips",
           "cycles", "idle", "fleets", "recovery", "status", "released", "shortcuts", "pinned")

@@ -82,15 +82,20 @@ def started(*command: object) -> Iterator[Callable[[str], str]]:
         yield ask
 
 
+def url_of(dsn: str, **changes: str) -> str:
+    """The form that every driver reads."""
+    address = conninfo_to_dict(dsn) | changes
+    query = urlencode({name: address[name] for name in ("host", "port", "user")}, safe="/")
+    return f"postgresql:///{address['dbname']}?{query}"
+
+
 @contextmanager
 def relayed(dsn: str) -> Iterator[tuple[Callable[[str], str], str]]:
     """Yields a function that gives orders to a relay, and the database's URL through it."""
     address = conninfo_to_dict(dsn)
     socket = os.path.join(str(address["host"]), f".s.PGSQL.{address['port']}")
     with started(sys.executable, TOP / "regress/support/proxy.py", socket) as relay:
-        query = urlencode({"host": address["host"], "port": relay(""), "user": address["user"]},
-                          safe="/")
-        yield relay, f"postgresql:///{address['dbname']}?{query}"
+        yield relay, url_of(dsn, port=relay(""))
 
 
 def count(command: Command, dsn: str, calls: Iterable[str] = CALLS) -> dict[str, int]:

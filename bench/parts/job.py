@@ -1,0 +1,187 @@
+"""A job under `once` vs an advisory lock. CLIENTS='django pg' and MEASURES='trips time' select."""
+# The modules of bench/ have no annotations and are not on the path that mypy searches.
+# mypy: disable-error-code="import, misc"
+import os
+import tempfile
+import time
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import Any, Callable, Collection, Iterator
+
+import callgrind
+from figure import highest
+from job_programs import CLIENTS, TABLES, WRITES, Program, line, program
+from parts import trips
+from parts.sql_edition import SqlStage
+from pgserver import Server
+from report import Report
+from rounds import interleave
+from scale import Scale
+from stage import Stage
+
+DELAY_MS = 1
+SHAPES = "autocommit", "transactions"
+EDITIONS = "extension", "sql"
+# By variant: the program's mode, the job's guard, and the edition of its database.
+VARIANTS = {"lock": ("plain", "lock", "extension"), "extension": ("hooked", "once", "extension"),
+            "sql": ("hooked", "once", "sql")}
+HEADER = "client", "job", "advisory lock", "extension", "SQL edition"
+RATIOS = "extension, ratio", "SQL edition, ratio"
+# After a job of so many writes, the drivers have prepared and the server has settled on its plans.
+WARM_UP = 12
+Programs = dict[str, Program]
+Ask = Callable[[str], str]
+
+
+@contextmanager
+def databases(server: Server) -> Iterator[dict[str, str]]:
+    """Yields the connection string of each edition."""
+    with Stage(server) as extension, SqlStage(server) as sql:
+        for stage in extension, sql:
+            stage.sql(TABLES)
+        yield {"extension": extension.dsn, "sql": sql.dsn}
+
+
+class Runner(ExitStack):
+    """A variant's program behind a relay, on warm connections."""
+
+    def __init__(self, command: Program, variant: str, dsns: dict[str, str]) -> None:
+        super().__init__()
+        mode, self.guard, edition = VARIANTS[variant]
+        self.relay, url = self.enter_context(trips.relayed(dsns[edition]))
+        self.ask = self.enter_context(trips.started(*command(mode, url)))
+        for shape in SHAPES * 3:
+            self.run(shape, WARM_UP)
+
+    def run(self, shape: str, writes: int) -> dict[str, float]:
+        job = line(self.guard, shape, writes)
+        before, began = int(self.relay("trips")), time.perf_counter()
+        cpu_ms = float(self.ask(job))
+        return {"ms": 1000 * (time.perf_counter() - began), "cpu_ms": cpu_ms,
+                "trips": int(self.relay("trips")) - before}
+
+
+def runners(server: Server, programs: Programs) -> Iterator[tuple[str, dict[str, Runner]]]:
+    with databases(server) as dsns:
+        for client, command in programs.items():
+            with ExitStack() as started:
+                yield client, {name: started.enter_context(Runner(command, name, dsns))
+                               for name in VARIANTS}
+
+
+def row(report: Report, client: str, shape: str, what: str, found: dict[str, Any]) -> list[Any]:
+    key = f"job.{client}.{shape}"
+    return [CLIENTS[client][0], shape,
+            *(report.note(f"{key}.{name}.{what}", found[name]) for name in VARIANTS),
+            *(report.note(f"{key}.{name}.{what}_ratio", found[name] / found["lock"])
+              for name in EDITIONS)]
+
+
+def count_trips(server: Server, programs: Programs, scale: Scale, report: Report) -> None:
+    rows = []
+    for client, variants in runners(server, programs):
+        for shape in SHAPES:
+            whole, short = ({name: one.run(shape, writes)["trips"]
+                             for name, one in variants.items()} for writes in (scale.job_writes, 2))
+            added = max(whole[name] - short[name] for name in EDITIONS) - (
+                whole["lock"] - short["lock"])
+            rows.append([*row(report, client, shape, "trips", whole)[:len(HEADER)],
+                         report.note(f"job.{client}.{shape}.added_trips", added)])
+    report.table("A job: round trips", (*HEADER, "added to statements"), rows,
+                 "The last column compares what the job takes beyond a job of two writes, and so"
+                 " leaves out taking and releasing the key.")
+
+
+def count_instructions(_: Server, programs: Programs, scale: Scale, report: Report) -> None:
+    writes = scale.job_writes if scale.thorough else WARM_UP
+    shapes, rows = (*SHAPES, "reads"), []
+    with Server(conf=callgrind.SETTINGS) as server, databases(server) as dsns:
+        server.stop()
+        server.start(under=callgrind.command(server))
+        for client, command in programs.items():
+            found: dict[str, dict[str, float]] = {shape: {} for shape in shapes}
+            for name, (mode, guard, edition) in VARIANTS.items():
+                with trips.started(*command(mode, trips.url_of(dsns[edition]))) as ask:
+                    ask(line(guard, "autocommit", WARM_UP))
+                    ask(line(guard, "transactions", WARM_UP))
+                    since_last_mark(server, ask)
+                    for shape in shapes:
+                        ask(line(guard, shape, writes))
+                        found[shape][name] = since_last_mark(server, ask) * WRITES / writes / 1e6
+            rows += [row(report, client, shape, "instructions", found[shape]) for shape in shapes]
+    report.table("A job: millions of server instructions", (*HEADER, *RATIOS), rows,
+                 f"Those of the application's connection, counted for {writes} writes and scaled"
+                 f" to {WRITES}. The job `reads` has only the reads, in autocommit.")
+
+
+def since_last_mark(server: Server, ask: Ask) -> int:
+    before = set(server.folder.glob("counts.*.*"))
+    ask(f"bare;SELECT {callgrind.MARK}()")
+    [dump] = set(server.folder.glob("counts.*.*")) - before
+    return int(callgrind.total(dump))
+
+
+def time_jobs(server: Server, programs: Programs, scale: Scale, report: Report) -> None:
+    tables: dict[str, list[list[Any]]] = {"ms": [], "cpu_ms": []}
+    for client, variants in runners(server, programs):
+        for one in variants.values():
+            one.run("autocommit", scale.job_writes)  # Node and Java compile meanwhile.
+            one.relay(f"delay {DELAY_MS}")
+        for shape in SHAPES:
+            found = interleave(variants, scale.long_rounds,
+                               lambda name: variants[name].run(shape, scale.job_writes))
+            for what, rows in tables.items():
+                rows.append(row(report, client, shape, what,
+                                {name: getattr(one, what) for name, one in found.items()}))
+    report.table(f"A job: elapsed ms, with {DELAY_MS} ms of delay", (*HEADER, *RATIOS), tables["ms"])
+    report.table("A job: ms of the client's CPU", (*HEADER, *RATIOS), tables["cpu_ms"])
+
+
+def time_unowned(server: Server, programs: Programs, scale: Scale, report: Report) -> None:
+    rows = []
+    with databases(server) as dsns:
+        for client, command in programs.items():
+            jobs = {shape: line("bare", shape, scale.job_writes) for shape in SHAPES}
+            if client == "jdbc":
+                jobs["million_values"] = "bare;scan"
+            url = trips.url_of(dsns["extension"])
+            with (trips.started(*command("plain", url)) as plain,
+                  trips.started(*command("hooked", url)) as hooked):
+                hooked(line("once", "autocommit", 2))  # From now on, Node tracks the owner.
+                for shape, job in jobs.items():
+                    def measure(ask: Ask) -> dict[str, float]:
+                        return {"cpu_ms": float(ask(job))}
+                    # A JVM compiles a method fully after some thousand calls.
+                    interleave([plain, hooked], 3 * scale.rounds if client == "jdbc" else 1, measure)
+                    bare, with_hook = (one.cpu_ms for one in
+                                       interleave([plain, hooked], scale.rounds, measure).values())
+                    rows.append([CLIENTS[client][0], shape.replace("_", " "), bare, with_hook,
+                                 report.note(f"job.{client}.{shape}.unowned_ratio",
+                                             with_hook / bare)])
+    report.note("job.unowned_ratio", highest(one[-1] for one in rows))
+    report.table("The hook without an owner: ms of the client's CPU",
+                 ("client", "job", "plain", "hooked", "ratio"), rows)
+
+
+MEASURES = {"trips": count_trips, "instructions": count_instructions, "time": time_jobs,
+            "unowned": time_unowned}
+
+
+def selected(variable: str, names: Collection[str]) -> list[str]:
+    wanted = os.environ.get(variable, "").split() or list(names)
+    if unknown := set(wanted) - set(names):
+        raise ValueError(f"{variable} has {min(unknown)!r}, which is none of: {' '.join(names)}")
+    return wanted
+
+
+def run(server: Server, scale: Scale, report: Report) -> None:
+    measures, programs = selected("MEASURES", MEASURES), {}
+    with tempfile.TemporaryDirectory() as folder:
+        for client in selected("CLIENTS", CLIENTS):
+            title, needed, group = CLIENTS[client]
+            if (server.build / needed).exists():
+                programs[client] = program(client, server.build, Path(tempfile.mkdtemp(dir=folder)))
+            else:
+                report.say(f"The job in {title} needs `scripts/deps {group}`.")
+        for name in measures if programs else ():
+            MEASURES[name](server, programs, scale, report)
