@@ -118,6 +118,11 @@ def running_loop() -> asyncio.AbstractEventLoop | None:
         return None
 
 
+def worker() -> object:
+    """Returns the running task, or else the running thread."""
+    return running_loop() and asyncio.current_task() or threading.current_thread()
+
+
 def resolve_from_any_thread(future: asyncio.Future[bool]) -> None:
     if future.get_loop() is running_loop():
         return resolve(future, True)

@@ -6,6 +6,7 @@ import os
 import sys
 from unittest.mock import patch
 
+import psycopg
 import pytest
 from client.python.applications import address
 from client.python.either import do, fencedb, inside
@@ -35,17 +36,27 @@ class Application:
             self.db = None
 
 
+class TracedCursor(psycopg.Cursor):
+    """Like some tracers, it sends statements of its own. The hook then takes its longer path."""
+
+    def execute(self, query, *arguments, **options):
+        if query.startswith("INSERT"):
+            super().execute("SELECT set_config('app.trace', 'a', true)")
+        return super().execute(query, *arguments, **options)
+
+
 class OnPool(Application):
     """`manual` leaves BEGIN to the driver, and COMMIT to the pool."""
 
-    def __init__(self, awaits, manual):
+    def __init__(self, awaits, manual, **settings):
         self.awaits, self.manual = awaits, manual
+        self.settings = {"prepare_threshold": None, **settings}
 
     @manager
     async def open(self, dsn, **options):
         pools = pytest.importorskip("psycopg_pool")
         kind = pools.AsyncConnectionPool if self.awaits else pools.ConnectionPool
-        pool = kind(dsn, min_size=1, open=False, kwargs={"prepare_threshold": None})
+        pool = kind(dsn, min_size=1, open=False, kwargs=self.settings)
         async with inside(fencedb.follow_owner(pool, **options)) as self.pool:
             yield self
 
@@ -165,7 +176,8 @@ class OnDjango(Application):
 
 
 POOLS = {"pool": lambda: OnPool(False, False), "pool_manual": lambda: OnPool(False, True),
-         "pool_async": lambda: OnPool(True, False), "pool_async_manual": lambda: OnPool(True, True)}
+         "pool_async": lambda: OnPool(True, False), "pool_async_manual": lambda: OnPool(True, True),
+         "pool_traced": lambda: OnPool(False, False, cursor_factory=TracedCursor)}
 ENGINES = {"sqlalchemy": lambda: OnSqlalchemy(False, "psycopg"),
            "sqlalchemy_psycopg2": lambda: OnSqlalchemy(False, "psycopg2"),
            "sqlalchemy_async": lambda: OnSqlalchemy(True, "psycopg"),

@@ -9,11 +9,21 @@ def shared(case):
 
 
 CALL, STATE = "_hook/assert_statement.py", "_hook/transaction_state.py"
+PIPELINE = "_hook/pipeline_psycopg.py"
 VERDICT, PERIODIC = "python/test_job_verdict.py", "python/test_periodic.py"
 # rule: (file, what stands there, what is put in its place, the test)
 RULES = {
-    "assertion": (CALL, "for ownership in self.unasserted():\n            transaction",
-                  "for ownership in []:\n            transaction", shared("an_autocommit")),
+    "assertion": (CALL, "for ownership in self.unasserted():\n            connection.add",
+                  "for ownership in []:\n            connection.add",
+                  ("python/test_current_owner.py", "an_autocommit and asyncpg")),
+    "pipelined assertion": (PIPELINE, "on_row in self.assertions:", "on_row in []:",
+                            shared("an_autocommit")),
+    "wrapper": (PIPELINE, "return type(function) is FunctionType and", "return True or",
+                ("python/test_pipeline.py", "a_wrappers")),
+    "cancel of a COMMIT": (STATE, "sql.CANCEL_UNLESS_COMMIT", "sql.CANCEL",
+                           ("python/test_pipeline.py", "waits_for_a_standby")),
+    "cancel in a pipeline": (PIPELINE, "pgconn.send_flush_request()", "pass",
+                             shared("a_loss_cancels")),
     "savepoint": (STATE, "return is_later", "return True", shared("asserts_again")),
     "writable again": (CALL, "elif one.is_read_only() and", "elif False and",
                        shared("writable_again")),

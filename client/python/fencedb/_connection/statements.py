@@ -135,6 +135,10 @@ STATUS = Read("SELECT txid_status(?)")
 # Ends the statement of a transaction whose connection was cut, and so frees its locks.
 # Not libpq's cancel request, which has no deadline. The ID keeps it from any later transaction.
 # The process belongs to the login, whose rights another role may lack, so this statement drops it.
-CANCEL = Read("SELECT CASE WHEN set_config('role', 'none', true) IS NOT NULL"
-              " THEN pg_cancel_backend(pid) END FROM pg_catalog.pg_stat_activity"
-              " WHERE pid = ? AND backend_xid::text = (?::int8 % 4294967296)::text")
+# A hook may have sent COMMIT with the statement. If that were cancelled while it waits for a
+# synchronous standby, it would report success.
+CANCEL, CANCEL_UNLESS_COMMIT = (
+    Read("SELECT CASE WHEN set_config('role', 'none', true) IS NOT NULL"
+         " THEN (SELECT pg_cancel_backend(pid) FROM pg_catalog.pg_stat_activity"
+         f" WHERE pid = ? AND backend_xid::text = (?::int8 % 4294967296)::text{condition}) END")
+    for condition in ("", " AND query <> 'COMMIT'"))

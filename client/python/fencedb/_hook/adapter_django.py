@@ -21,6 +21,7 @@ from .assert_statement import HookedCall, through_hook
 from .connection_state import HookedConnection, require_names
 from .copies import reserve
 from .current_block import Block
+from .pipeline_psycopg import can_pipeline, is_original
 
 aliases: dict[str, bool] = {}  # Each hooked alias has its require_owner here.
 Own = Callable[..., Any]  # This is Django's method, bound to its object.
@@ -30,6 +31,10 @@ class DjangoConnection(HookedConnection):
     def __init__(self, wrapper: Any) -> None:
         super().__init__(wrapper.connection, False)
         self.wrapper = wrapper
+
+    def to_pipeline(self, cursor: Any, sender: Any) -> Any:
+        is_direct = is_original(sender, "django") and sender.__name__ == "_execute"
+        return self.db if is_direct and can_pipeline(cursor, cursor.execute, self.db) else None
 
     def never_commits(self) -> bool:
         return is_in_test_case(self.wrapper)
@@ -56,9 +61,10 @@ def state_of(wrapper: Any) -> HookedConnection:
     return hooked
 
 
-def execute(cursor: Any, own: Own, query: Any, *rest: Any) -> Any:
+def execute(cursor: Any, own: partial[Any], query: Any, *rest: Any) -> Any:
     cursor.db.validate_no_broken_transaction()  # Its error is clearer than the assertion's.
-    return through_hook(state_of(cursor.db), query, partial(own, query, *rest), cursor.cursor)
+    return through_hook(state_of(cursor.db), query, partial(own, query, *rest), cursor.cursor,
+                        own.func)
 
 
 def call(cursor: Any, own: Own, *arguments: Any, **options: Any) -> Any:

@@ -19,6 +19,7 @@ from .._transaction.watched_connection import WatchedConnection
 from .assert_statement import HookedCall
 from .connection_state import HookedConnection
 from .current_block import Block, current_blocks
+from .pipeline_psycopg import can_pipeline
 from .transaction_state import WrappedTransaction
 
 
@@ -76,6 +77,10 @@ class PsycopgConnection(HookedConnection, WatchedConnection):
 
     async def begin(self) -> None:
         await self.run(sql.begin(self.db) if self.owner else sql.BEGIN)
+
+    def to_pipeline(self, cursor: Any, sender: Any) -> Any:
+        is_direct = getattr(sender, "__name__", "") == "execute" and not self.owner
+        return self.db if is_direct and can_pipeline(cursor, sender, self.db) else None
 
     def discard(self) -> None:
         self.db.pgconn.finish()
@@ -143,15 +148,15 @@ class SyncConnection(PsycopgConnection):
         self.own["rollback"]()
 
     @contextmanager
-    def hooking(self, query: Any, cursor: Any = None) -> Iterator[None]:
+    def hooking(self, query: Any, *sending: Any) -> Iterator[None]:
         if self.needs_hook():
-            with self.turn, HookedCall(self, query, cursor):
+            with self.turn, HookedCall(self, query, *sending):
                 yield
         else:
             yield
 
-    def call(self, query: Any, method: Callable[[], Any], cursor: Any = None) -> Any:
-        with self.hooking(query, cursor):
+    def call(self, query: Any, method: Callable[[], Any], *sending: Any) -> Any:
+        with self.hooking(query, *sending):
             return method()
 
     @contextmanager
@@ -197,15 +202,15 @@ class AsyncConnection(PsycopgConnection):
         await self.own["rollback"]()
 
     @asynccontextmanager
-    async def hooking(self, query: Any, cursor: Any = None) -> AsyncIterator[None]:
+    async def hooking(self, query: Any, *sending: Any) -> AsyncIterator[None]:
         if self.needs_hook():
-            async with self.turn.hold(), HookedCall(self, query, cursor):
+            async with self.turn.hold(), HookedCall(self, query, *sending):
                 yield
         else:
             yield
 
-    async def call(self, query: Any, method: Callable[[], Any], cursor: Any = None) -> Any:
-        async with self.hooking(query, cursor):
+    async def call(self, query: Any, method: Callable[[], Any], *sending: Any) -> Any:
+        async with self.hooking(query, *sending):
             return await method()
 
     @asynccontextmanager

@@ -20,6 +20,7 @@ from . import adapter_sqlalchemy_orm as orm_changes
 from .assert_statement import through_hook
 from .connection_state import HookedConnection, require_names
 from .copies import reserve
+from .pipeline_psycopg import can_pipeline, is_original
 
 EXECUTES = "do_execute", "do_executemany", "do_execute_no_params"
 ENDS = {"do_commit": COMMIT, "do_rollback": ROLLBACK, "do_close": ROLLBACK, "do_terminate": None}
@@ -30,10 +31,25 @@ async def wait_in_greenlet(awaitable: Awaitable[Any]) -> Any:
     return import_module("sqlalchemy.util").await_only(awaitable)
 
 
+def is_own_execute(sender: Any) -> bool:
+    return is_original(sender, "sqlalchemy") and sender.__name__ != "do_executemany"
+
+
+class SyncConnection(HookedConnection):
+    def to_pipeline(self, cursor: Any, sender: Any) -> Any:
+        is_direct = is_own_execute(sender) and can_pipeline(cursor, cursor.execute, self.db)
+        return self.db if is_direct else None
+
+
 class AsyncPsycopgConnection(HookedConnection):
     """Its `db` is SQLAlchemy's adapter."""
 
     wait = staticmethod(wait_in_greenlet)
+
+    def to_pipeline(self, cursor: Any, sender: Any) -> Any:
+        db, inner = self.db.driver_connection, getattr(cursor, "_cursor", None)
+        is_direct = is_own_execute(sender) and is_original(cursor.execute, "sqlalchemy")
+        return db if is_direct and inner and can_pipeline(inner, inner.execute, db) else None
 
     async def run(self, query: sql.Sql, *values: object) -> Any:
         return await wait_in_greenlet(Joined(self.db.driver_connection).run(query, *values))
@@ -73,7 +89,7 @@ class Hook:
 
     def __init__(self, dialect: Any) -> None:
         self.require_owner = False
-        self.connection_class = (HookedConnection if not dialect.is_async else
+        self.connection_class = (SyncConnection if not dialect.is_async else
                                  AsyncpgConnection if dialect.driver == "asyncpg" else
                                  AsyncPsycopgConnection)
         # A DBAPI connection takes no attribute, so its id is the key while it is in a transaction.
@@ -84,10 +100,10 @@ class Hook:
         return self.states.get(id(db)) or self.connection_class(db, self.require_owner)
 
     def call(self, hooked: HookedConnection, query: Any, own: Callable[[], object],
-             cursor: Any = None) -> None:
+             cursor: Any = None, sender: Any = None) -> None:
         self.states[id(hooked.db)] = hooked
         try:
-            through_hook(hooked, query, own, cursor)
+            through_hook(hooked, query, own, cursor, sender)
         finally:
             if not hooked.has_owned_transaction() and not hooked.is_in_call():
                 self.states.pop(id(hooked.db), None)
@@ -125,7 +141,6 @@ def listener_for(event: str) -> Callable[..., bool]:
     """It calls the event's other listeners itself, because any of them may run the statement."""
     def listener(cursor: Any, statement: str, *rest: Any) -> bool:
         def execute() -> None:
-            others = [one for one in getattr(dialect.dispatch, event) if one is not listener]
             if not any(other(cursor, statement, *rest) for other in others):
                 getattr(dialect, event)(cursor, statement, *rest)
 
@@ -134,7 +149,8 @@ def listener_for(event: str) -> Callable[..., bool]:
             return False
         if not (hooked := found.state_of(context.root_connection.connection)).needs_hook():
             return False
-        found.call(hooked, statement, execute, cursor)
+        others = [one for one in getattr(dialect.dispatch, event) if one is not listener]
+        found.call(hooked, statement, execute, cursor, None if others else getattr(dialect, event))
         return True
     return listener
 

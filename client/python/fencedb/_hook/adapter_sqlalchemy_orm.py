@@ -4,7 +4,6 @@ If it sent them after the block, no owner would be current."""
 from __future__ import annotations
 
 import asyncio
-import threading
 import weakref
 from contextlib import nullcontext
 from functools import partial
@@ -13,7 +12,7 @@ from typing import Any, ContextManager
 
 from .._current import only_within, scopes
 from .._errors import SetupError
-from .._runtime import running_loop
+from .._runtime import worker
 from .copies import IMPORTED_TWICE, THIS_COPY, is_in_foreign_block
 from .current_block import Block, current_blocks
 
@@ -21,10 +20,6 @@ HOOK = f"_fence_hook_{THIS_COPY}"  # A hooked dialect has this attribute.
 # Each Session maps the state of a changed object to the blocks in which it was changed.
 changes: weakref.WeakKeyDictionary[Any, weakref.WeakKeyDictionary[Any, set[Block]]] = (
     weakref.WeakKeyDictionary())
-
-
-def worker() -> object:
-    return running_loop() and asyncio.current_task() or threading.current_thread()
 
 
 def note_change(state: Any, session: Any = None) -> None:

@@ -12,13 +12,14 @@ from .._connection.transient_errors import driver_error, is_disconnect, is_of_da
 from .._errors import ConnectionLost, FenceError, Refused, SetupError
 from .._runtime import Result, run_blocking
 from .._transaction.application_drivers import OUTSIDE
-from .._transaction.control import Kind
+from .._transaction.control import Kind, is_single_query
 from .._transaction.of_owner import IGNORED, doubted
 from .._transaction.ownership import Ownership
 from .changed_rows import has_changed_rows
 from .connection_state import HookedConnection
 from .copies import IMPORTED_TWICE, is_in_foreign_block
-from .transaction_state import FencedTransaction
+from .pipeline_psycopg import Pipeline
+from .transaction_state import FencedTransaction, HookedTransaction, State
 
 MIXED = "send BEGIN, COMMIT, ROLLBACK and savepoints as statements of their own"
 NO_OWNER = ("no owner is current, and follow_owner was given require_owner; give a thread"
@@ -31,28 +32,31 @@ class Phase(Enum):
     """How far a call has come with a transaction that it must end."""
 
     NONE = auto()
-    BEGUN = auto()  # The hook has sent BEGIN for an autocommit statement.
+    BEGUN = auto()  # The hook sends BEGIN for an autocommit statement.
     COMMIT_SENT = auto()  # If the connection breaks now, the outcome is unknown.
 
 
 def through_hook(connection: HookedConnection, query: Any, call: Callable[[], Result],
-                 cursor: Any = None) -> Result:
+                 cursor: Any = None, sender: Any = None) -> Result:
     if not connection.needs_hook():
         return call()
-    with HookedCall(connection, query, cursor):
+    with HookedCall(connection, query, cursor, sender):
         return call()
 
 
 class HookedCall:
     """A context manager around one call of the driver. `query` is its SQL, or a Control.
-    `cursor` is the one that will have its result."""
+    `cursor` is the one that will have its result, and `sender` the function that is to send it."""
 
-    def __init__(self, connection: HookedConnection, query: Any, cursor: Any = None) -> None:
+    def __init__(self, connection: HookedConnection, query: Any, cursor: Any = None,
+                 sender: Any = None) -> None:
         self.connection, self.blocks = connection, connection.blocks()
-        self.query, self.cursor = query, cursor
+        self.query, self.cursor, self.sender = query, cursor, sender
         self.kind, self.savepoint, self.is_mixed = connection.classify(query)
         self.phase = Phase.NONE
         self.ending: list[FencedTransaction] = []  # These end with this call.
+        self.pipeline: Pipeline | None = None
+        self.pipelined: list[HookedTransaction] = []  # Their assertions travel in that pipeline.
 
     def __enter__(self) -> None:
         run_blocking(self.__aenter__())
@@ -75,6 +79,8 @@ class HookedCall:
                 and self.connection.status() == INTRANS):
             error = None  # A stream was closed early, but its statement had succeeded.
         try:
+            if self.pipeline:
+                await self.after_pipeline(self.pipeline, error)
             if error is None:
                 await self.after()
         except BaseException as failure:
@@ -128,8 +134,12 @@ class HookedCall:
         elif kind is not Kind.LOCK:
             if autocommits and self.blocks:
                 self.phase = Phase.BEGUN
-                await connection.begin()
-            await self.assert_owners()
+            if db := self.connection_for_pipeline():
+                self.begin_pipeline(db)
+            else:
+                if self.phase is Phase.BEGUN:
+                    await connection.begin()
+                await self.assert_owners()
             if kind is Kind.STATEMENT:
                 for transaction in connection.transactions():
                     transaction.before_statement()
@@ -137,7 +147,8 @@ class HookedCall:
     async def assert_owners(self, at_commit: bool = False) -> None:
         connection = self.connection
         for ownership in self.unasserted():
-            transaction = connection.add_transaction(ownership)
+            connection.add_transaction(
+                transaction := connection.transaction_class(connection, ownership))
             try:
                 await transaction.send_assertion(at_commit)
                 await connection.settle()
@@ -146,6 +157,33 @@ class HookedCall:
             except BaseException:
                 await connection.end_transactions([transaction])
                 raise
+
+    def connection_for_pipeline(self) -> Any:
+        if self.kind is not Kind.STATEMENT or not (owners := self.unasserted()):
+            return None
+        for one in owners:
+            # After a failure, a job must ask before its COMMIT whether the statement has written.
+            if one.session.pool.sqlite or (self.phase is Phase.BEGUN and one.job
+                                           and one.job.needs_write_after(one.job.steps())):
+                return None
+        db = self.connection.to_pipeline(self.cursor, self.sender)
+        return db if db and is_single_query(self.query, db) else None
+
+    def begin_pipeline(self, db: Any) -> None:
+        for ownership in self.unasserted():
+            self.pipelined.append(HookedTransaction(self.connection, ownership))
+            self.connection.add_transaction(self.pipelined[-1])
+        assertions = [(*one.assertion(), one.note_answer) for one in self.pipelined]
+        self.pipeline = Pipeline(db, assertions, commits=self.phase is Phase.BEGUN)
+
+    async def after_pipeline(self, pipeline: Pipeline, error: BaseException | None) -> None:
+        if pipeline.has_sent_commit:
+            self.phase = Phase.COMMIT_SENT
+        unanswered = [one for one in self.pipelined if one.state is State.UNASSERTED]
+        await self.connection.end_transactions([*unanswered])
+        assert error or not unanswered, "psycopg has sent a statement past its connection's wait"
+        for one in self.pipelined:  # The server has skipped those after the one that failed.
+            await one.after_assertion(error if one in unanswered[:1] else None)
 
     async def before_commit(self) -> None:
         connection = self.connection
@@ -188,6 +226,10 @@ class HookedCall:
                                             connection.db))
         if self.phase is Phase.BEGUN:
             await self.commit_own_transaction()
+        elif self.pipeline and self.pipeline.commits:
+            self.ending = connection.transactions()
+            for one in self.ending:  # If a job has ended meanwhile, its mark follows the COMMIT.
+                await one.before_commit()
         if self.phase is Phase.COMMIT_SENT:
             await connection.settle()
             for one in self.ending:
@@ -206,6 +248,8 @@ class HookedCall:
     async def conclude(self, error: BaseException | None) -> None:
         """Raises what the application should get instead of `error`, if anything."""
         try:
+            if self.pipeline:
+                self.pipeline.remove()
             if error is not None:
                 await self.after_error(error)
             if isinstance(error, Exception):

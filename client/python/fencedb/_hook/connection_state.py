@@ -39,9 +39,8 @@ class HookedConnection:
     def transaction_of(self, ownership: Ownership) -> FencedTransaction | None:
         return self._transactions.get(ownership)
 
-    def add_transaction(self, ownership: Ownership) -> FencedTransaction:
-        transaction = self._transactions[ownership] = self.transaction_class(self, ownership)
-        return transaction
+    def add_transaction(self, transaction: FencedTransaction) -> None:
+        self._transactions[transaction.ownership] = transaction
 
     async def end_transactions(self, ended: list[FencedTransaction]) -> None:
         """It forgets them all first, because ending one may send a release and be interrupted."""
@@ -108,6 +107,11 @@ class HookedConnection:
     def autocommits(self) -> bool:
         """Whether the driver would send no BEGIN. psycopg2 does not notice a COMMIT in SQL."""
         return bool(self.db.autocommit or getattr(self.db, "status", READY) != READY)
+
+    def to_pipeline(self, cursor: Any, sender: Any) -> Any:
+        """Returns psycopg's connection, if the assertions can travel with the statement that the
+        function `sender` is about to send through `cursor`."""
+        return None
 
     def never_commits(self) -> bool:
         """Whether the open transaction belongs to a test framework, which will roll it back."""

@@ -167,30 +167,46 @@ class HookedTransaction(FencedTransaction):
         if ownership.job:
             ownership.job.add(Step(Result.FORGIVABLE, sqlstate=sqlstate(driver_error(error))))
 
-    async def send_assertion(self, at_commit: bool) -> None:
-        job, session, me = self.ownership.job, self.ownership.session, self.lease.me
-        if session.pool.sqlite:
+    def assertion(self) -> tuple[sql.Sql, tuple[object, ...]]:
+        """Returns the statement and its values. Give its row to `note_answer`."""
+        if self.ownership.session.pool.sqlite:
             raise self._in_another_database()
-        steps = job.steps() if job else []
+        if not (job := self.ownership.job):
+            return sql.ASSERT_IF_WRITABLE, self.lease.me
+        self._earlier = job.steps()
         # The database is asked which steps are still open, and the hook has seen the others end.
-        unseen = as_text(step for step in steps if step.result is Result.UNSEEN)
-        try:
-            row = await (self.connection.run(sql.STEP_IF_WRITABLE, *me, unseen) if job
-                         else self.connection.run(sql.ASSERT_IF_WRITABLE, *me))
-        except Exception as error:
-            if isinstance(refusal_in(error), Refused) and await session.call_from_anywhere(
-                    self._is_owned, self.connection.wait):
-                raise self._in_another_database() from None
-            raise
+        unseen = as_text(step for step in self._earlier if step.result is Result.UNSEEN)
+        return sql.STEP_IF_WRITABLE, (*self.lease.me, unseen)
+
+    def note_answer(self, row: Any) -> None:
         self.lease.progress.restart()
         if not row:
             self.state = State.READ_ONLY
-            return await self.leave_owner()
-        self.state, (answer, self.pid, self.txid) = State.ASSERTED, row
-        if job:
-            self._step, *still_open = answer.split()
-            self._earlier = [step for step in steps
+            return
+        self.state, self.pid, self.txid = State.ASSERTED, int(row[1]), int(row[2])
+        if row[0]:  # Only a job's assertion has an answer.
+            self._step, *still_open = row[0].split()
+            self._earlier = [step for step in self._earlier
                              if set(step.text.split()).isdisjoint(still_open)]
+        self._cancel_if_lost()  # In a pipeline, the statement has been running meanwhile.
+
+    async def after_assertion(self, error: BaseException | None) -> None:
+        """Raises a better error, if the assertion has failed in the wrong database."""
+        if self.is_read_only():
+            await self.leave_owner()
+        elif error and isinstance(refusal_in(error), Refused) and (
+                await self.ownership.session.call_from_anywhere(self._is_owned,
+                                                                self.connection.wait)):
+            raise self._in_another_database() from None
+
+    async def send_assertion(self, at_commit: bool) -> None:
+        query, values = self.assertion()
+        try:
+            self.note_answer(await self.connection.run(query, *values))
+        except Exception as error:
+            await self.after_assertion(error)
+            raise
+        await self.after_assertion(None)
 
     async def _is_owned(self) -> bool:
         with ignoring_database_errors():
@@ -208,7 +224,7 @@ class HookedTransaction(FencedTransaction):
         if (self.lease.error and self.state is State.ASSERTED
                 and self.connection.is_running_statement() and not self.ownership.outlasted_in):
             self.ownership.session.releases.queue(
-                Message(self.lease.name, sql.CANCEL, (self.pid, self.txid)))
+                Message(self.lease.name, sql.CANCEL_UNLESS_COMMIT, (self.pid, self.txid)))
 
     def _undecided_job(self) -> JobSteps | None:
         job = self.ownership.job
@@ -269,11 +285,10 @@ class HookedTransaction(FencedTransaction):
                 raise not_done(job)
         elif job := self._undecided_job():
             # Only a transaction that has written makes up for one that may have failed.
-            doubtful = job.results_of(self._earlier) - {Result.COMMITTED}
-            if doubtful == {Result.FORGIVABLE} and job.has_committed_write:
-                self._replaces_earlier = self._has_changed_rows  # Only a warning depends on it.
-            elif doubtful:
+            if job.needs_write_after(self._earlier):
                 self._replaces_earlier = await self._may_have_written(self.connection.run)
+            elif Result.FORGIVABLE in job.results_of(self._earlier):
+                self._replaces_earlier = self._has_changed_rows  # Only a warning depends on it.
 
     async def before_rollback(self, may_ask: bool) -> None:
         await super().before_rollback(may_ask)

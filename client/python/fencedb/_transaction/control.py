@@ -98,6 +98,13 @@ def controls_in(query: Any, db: Any) -> list[Control]:
     return controls
 
 
+def is_single_query(query: Any, db: Any) -> bool:
+    """Whether it is one SELECT, INSERT, UPDATE, DELETE or WITH."""
+    if ";" not in (text := text_of(query, db)) and ORDINARY.match(text):
+        return True
+    return len(statements := statements_in(text)) == 1 and bool(ORDINARY.match(statements[0]))
+
+
 def classify(query: Any, db: Any) -> Control:
     if len(controls := controls_in(query, db)) == 1:
         return controls[0]

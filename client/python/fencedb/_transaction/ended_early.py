@@ -43,7 +43,7 @@ class CommitWatch(WatchedConnection):
         self.may_have_committed = False
         self.watch(db)
 
-    def call(self, query: Any, method: Callable[[], Any], cursor: Any = None) -> Any:
+    def call(self, query: Any, method: Callable[[], Any], *sending: Any) -> Any:
         if not self.db.closed and any(one.kind is Kind.COMMIT
                                       for one in controls_in(query, self.db)):
             self.may_have_committed = True

@@ -47,6 +47,11 @@ class JobSteps(Job):
         """It leaves out the steps that a later one has replaced."""
         return {step.result for step in steps if step in self._steps}
 
+    def needs_write_after(self, steps: list[Step]) -> bool:
+        """Whether those steps may keep the job due, unless a later transaction writes."""
+        harmless = {Result.COMMITTED, *[Result.FORGIVABLE] * self.has_committed_write}
+        return bool(self.results_of(steps) - harmless)
+
     def note_commit(self, text: str, replacing: list[Step], has_changed_rows: bool) -> None:
         self.add(Step(Result.COMMITTED, text), replacing)
         if has_changed_rows:

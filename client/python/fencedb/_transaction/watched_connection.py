@@ -28,8 +28,9 @@ class WatchedConnection:
                 delattr(self.db, name)
             vars(self.db).update(self.replaced)
 
-    def call(self, query: Any, method: Callable[[], Any], cursor: Any = None) -> Any:
-        """Stands in for the driver's `method`, which sends `query`: some SQL, or a Control."""
+    def call(self, query: Any, method: Callable[[], Any], *sending: Any) -> Any:
+        """Stands in for the driver's `method`, which sends `query`: some SQL, or a Control. For
+        a cursor's method, `sending` is that cursor and the method's function."""
         raise NotImplementedError
 
     def late_check(self) -> Callable[[], None] | None:
@@ -54,7 +55,7 @@ def watched_cursor(base: Any, kind: Any, late_check: Callable[[], None] | None) 
             if watcher := vars(cursor.connection).get(kind.attribute):
                 query = arguments[0] if arguments else options.get("query", STATEMENT)
                 if way == "call":
-                    return watcher.call(query, own, cursor)
+                    return watcher.call(query, own, cursor, own.func)
                 return getattr(watcher, way)(query, own)
             if late_check:
                 late_check()
