@@ -1,11 +1,13 @@
 'use strict';
 // What happens around one statement of the application on a hooked client: the hook first asserts
-// the current owners' keys, and then sends the statement.
+// the current owners' keys, and then sends the statement, if possible in the same round trip.
+const { setImmediate: nextTurn } = require('node:timers/promises');
 const { SQL } = require('../connection/statements');
 const { isBreak } = require('../connection/transient_errors');
 const { FenceError, Refused, inDoubt, refusalIn } = require('../errors');
 const { classify } = require('../transaction/control');
 const { refusalFor } = require('./current_block');
+const { canPipeline, sendPipelined } = require('./pipeline');
 const { HookedTransaction } = require('./transaction_state');
 /** @import { PlainQuery } from './adapter_pg_query' */
 /** @import { HookedConnection } from './connection_state' */
@@ -27,6 +29,10 @@ const rolledBack = () => ({ command: 'ROLLBACK', rowCount: null, rows: [], field
  * @property {boolean} unfenced @property {boolean} [requireOwner]
  * @property {() => void} [check] throws if the pool is not set up for owners
  */
+/**
+ * A statement that has succeeded. It has an error if it has committed, but a type parser threw.
+ * @typedef {{changedRows: boolean, result?: unknown, error?: unknown}} Sent
+ */
 
 class HookedCall {
   #connection; #query; #caller; #kind; #savepoint;
@@ -36,6 +42,8 @@ class HookedCall {
   #ending = [];
   /** The hook begins and commits a transaction for this statement alone. */
   #isAutocommit = false;
+  #isPipelined = false;
+  /** The server may have begun to run a COMMIT. */
   #sendsCommit = false;
   /** The hook calls this when the statement has had its turn. */
   onSend = () => {};
@@ -70,15 +78,11 @@ class HookedCall {
     this.#blocks = all.filter((block) => !all.some((other) => other.replaces(block)));
     const isOwned = all.length > 0 || connection.hasOwnedTransaction;
     const wasIdle = connection.status === 'I', unwatch = this.#cutAtLoss();
-    let error, result, changedRows = false;
+    let error, result;
     try {
-      await this.#before(isOwned);
-      this.onSend();
-      if (!query.isOver || this.#kind === 'rollback') {
-        ({ result, changedRows } = await connection.readingTags(
-          () => query.send((thrown) => this.#explainAtOnce(thrown))));
-      }
-      await this.#after(changedRows);
+      const sent = await (this.#canPipeline ? this.#sendPipelined() : this.#sendInTurn(isOwned));
+      await this.#after(sent.changedRows);
+      ({ error, result } = sent);
     } catch (thrown) {
       error = await this.#afterError(thrown);
       // The library would report this error instead of the one that made it roll back.
@@ -95,22 +99,82 @@ class HookedCall {
     query.answer(error, result);
   }
 
+  /** @param {boolean} isOwned @returns {Promise<Sent>} */
+  async #sendInTurn(isOwned) {
+    const query = this.#query;
+    await this.#before(isOwned);
+    this.onSend();
+    if (query.isOver && this.#kind !== 'rollback') return { changedRows: false };
+    return this.#connection.readingTags(() => query.send((thrown) => this.#explainAtOnce(thrown)));
+  }
+
+  get #canPipeline() {
+    const owners = this.#unasserted, isIdle = this.#connection.status === 'I';
+    // A COMMIT that is sent in advance can follow no question to pg_locks, and can take no mark.
+    /** @param {Block['ownership']} _ */
+    const mayCommit = ({ steps }) => !steps || !steps.mayKeepDue(steps.soFar())
+      && this.#blocks.some((block) => block.runsJob && block.ownership.steps === steps);
+    return owners.length > 0 && canPipeline(this.#connection, this.#query)
+      && owners.every((one) => !one.lease.session.sqlite && (!isIdle || mayCommit(one)));
+  }
+
+  /** Sends the assertions, and in autocommit BEGIN and COMMIT, with it. @returns {Promise<Sent>} */
+  async #sendPipelined() {
+    const connection = this.#connection;
+    this.#require(this.#blocks);
+    this.#caller.check?.();
+    this.onSend();
+    this.#isPipelined = true;
+    const isAutocommit = this.#isAutocommit = connection.status === 'I';
+    const parts = this.#unasserted.map(
+      (ownership) => new HookedTransaction(connection, ownership, this.#blocks, isAutocommit));
+    /** @type {unknown[]} */
+    const taken = [];
+    const assertions = parts.map((one) => one.assertion()).map(({ sql, values, take }) =>
+      ({ sql, values, take: (/** @type {string[] | undefined} */ row) => taken.push(take(row)) }));
+    const { result: { error, result, hasCommitted }, changedRows } = await connection.readingTags(
+      () => sendPipelined(connection, this.#query, {
+        before: isAutocommit ? [{ sql: SQL.begin }, ...assertions] : assertions,
+        commit: isAutocommit ? { sql: SQL.commit } : undefined,
+        onCommit: () => { this.#sendsCommit = true; } }));
+    await Promise.all(taken);
+    const unanswered = parts.slice(taken.length);
+    if (unanswered.length > 0) {
+      const explained = await unanswered[0].explainAssertion(error);
+      for (const one of unanswered) await one.end();
+      throw explained;
+    }
+    for (const one of this.#transactions) one.beforeStatement();
+    if (error && !hasCommitted) throw error;
+    for (const one of this.#ending = hasCommitted ? this.#transactions : []) {
+      one.afterSuccess(changedRows);
+      await one.beforeCommit();  // #canPipeline has made sure that this sends nothing
+    }
+    return { error, result, changedRows };
+  }
+
   /**
    * Cancels the statement if a key is lost, but never a COMMIT, whose outcome would be unknown.
    * Returns a function that ends the watch.
    */
   #cutAtLoss() {
+    let isWatching = true;
     const watches = this.#blocks.map(({ lease, ownership }) => {
-      const cut = () => {
+      const cut = async () => {
+        // After a pause, timers run before the socket is read, which may tell of the COMMIT.
+        if (this.#isPipelined && this.#isAutocommit) await nextTurn().then(nextTurn);
         const isHarmless = ownership.isOutlasted
           || this.#isAutocommit && this.#query.streams && lease.state !== 'lost';
         const isRunning = !this.#connection.client.readyForQuery && !this.#sendsCommit;
-        if (isRunning && !isHarmless) this.#connection.cut();
+        if (isWatching && isRunning && !isHarmless) this.#connection.cut();
       };
       lease.signal.addEventListener('abort', cut);
       return () => lease.signal.removeEventListener('abort', cut);
     });
-    return () => watches.forEach((unwatch) => unwatch());
+    return () => {
+      isWatching = false;
+      for (const unwatch of watches) unwatch();
+    };
   }
 
   /** @param {boolean} isOwned */
@@ -184,8 +248,10 @@ class HookedCall {
       throw new FenceError('the caller has been told of a timeout');
     }
     for (const one of this.#transactions) one.afterSuccess(changedRows);
-    if (this.#isAutocommit) await this.#beforeCommit();
-    if (this.#isAutocommit && connection.status !== 'I') await connection.send(SQL.commit);
+    if (this.#isAutocommit && !this.#sendsCommit) {
+      await this.#beforeCommit();
+      if (connection.status !== 'I') await connection.send(SQL.commit);
+    }
     if (this.#sendsCommit) for (const one of this.#ending) one.afterCommit();
     for (const one of this.#transactions) {
       if (this.#kind === 'savepoint') one.afterSavepoint(this.#savepoint);

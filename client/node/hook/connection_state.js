@@ -3,6 +3,7 @@
 const { cancel } = require('../connection/cancel_statement');
 const { pairOf, queryOf } = require('../connection/postgresql');
 const { Queue } = require('../connection/queue');
+/** @import { Original } from '../connection/replace_method' */
 /** @import { Sql } from '../connection/statements' */
 /** @import { Ownership } from '../transaction/ownership' */
 /** @import { Block } from './current_block' */
@@ -34,7 +35,7 @@ class HookedConnection {
   #begunIn = [];
   #wake = () => {};
 
-  /** @param {any} client @param {(...words: any[]) => any} query the client's original method */
+  /** @param {any} client @param {Original} query the client's original method */
   constructor(client, query) {
     this.client = client;
     this.query = query;
@@ -104,7 +105,7 @@ class HookedConnection {
   /**
    * Calls `send`, and also tells whether its statements have changed rows. The command tags are
    * read from the connection, because the result of a cursor or a pg.Query does not pass the hook.
-   * @param {() => Promise<unknown>} send
+   * @template T @param {() => Promise<T>} send
    */
   async readingTags(send) {
     const { connection } = this.client;

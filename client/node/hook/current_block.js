@@ -32,6 +32,9 @@ class Block {
 
   get hasEnded() { return this.#hasEnded; }
 
+  /** Whether the work of a job runs in this block, so that its verdict follows the block's end. */
+  get runsJob() { return Boolean(this.ownership.steps) && this.ownership.firstBlock === this; }
+
   /** The first refusal by a hooked client. The block throws it even if its work has caught it. */
   get refusal() { return this.#refusal; }
 
@@ -84,6 +87,7 @@ class Block {
   /** @type {<T>(work: (owner: any) => T) => Promise<Awaited<T>>} */
   async run(work) {
     let result;
+    this.ownership.firstBlock ??= this;
     try {
       result = await inside(this, work, this.owner);
     } catch (error) {

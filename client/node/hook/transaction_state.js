@@ -78,26 +78,41 @@ class HookedTransaction {
     return hasStep && !steps?.needsFinish && !this.lease.ended ? steps : undefined;
   }
 
+  /** Gives the statement that asserts the key, and the function that must get its row or none. */
+  assertion() {
+    const { me } = this.lease, { steps } = this.ownership, earlier = steps?.soFar();
+    /** @param {string[]} [row] */
+    const take = (row) => {
+      this.lease.stallWatch.note();
+      this.#enter(row ? 'asserted' : 'read-only');
+      if (!row) return this.ownership.detach(this);
+      [, this.#xid, this.#pid] = row;
+      if (!earlier) return;
+      const [step, ...open] = row[0].split(' ');
+      this.#step = step;
+      this.#earlier = { ...earlier, steps: earlier.steps.filter((one) => !open.includes(one)) };
+    };
+    return steps ? { sql: SQL.stepIfWritable, values: [...me, steps.unconfirmed.join(' ')], take }
+      : { sql: SQL.assertIfWritable, values: me, take };
+  }
+
   /** Asserts the key. @param {Sql} [begin] is sent first, in the same round trip */
   async assert(begin) {
-    const { lease } = this, { send } = this.#connection, { steps } = this.ownership;
-    const earlier = steps?.soFar();
-    if (lease.session.sqlite) throw this.#inAnotherDatabase();
-    const { rows: [row] } = await (steps
-      ? send(SQL.stepIfWritable, [...lease.me, steps.unconfirmed.join(' ')], begin)
-      : send(SQL.assertIfWritable, lease.me, begin)).catch(async (error) => {
-      const isOwned = refusalIn(error) instanceof Refused
-        && await lease.session.call(SQL.check, lease.me).catch(() => false);
-      throw isOwned ? this.#inAnotherDatabase() : error;
+    if (this.lease.session.sqlite) throw this.#inAnotherDatabase();
+    const { sql, values, take } = this.assertion();
+    const { rows } = await this.#connection.send(sql, values, begin).catch(async (error) => {
+      throw await this.explainAssertion(error);
     });
-    lease.stallWatch.note();
-    this.#enter(row ? 'asserted' : 'read-only');
-    if (!row) return this.ownership.detach(this);
-    [, this.#xid, this.#pid] = row;
-    if (!earlier) return;
-    const [step, ...stillOpen] = row[0].split(' ');
-    this.#step = step;
-    this.#earlier = { ...earlier, steps: earlier.steps.filter((one) => !stillOpen.includes(one)) };
+    await take(rows[0]);
+  }
+
+  /** Returns what to throw for the assertion's error. @param {any} error */
+  async explainAssertion(error) {
+    const { lease } = this;
+    delete error.where;  // that member can quote the writer
+    const isOwned = refusalIn(error) instanceof Refused
+      && await lease.session.call(SQL.check, lease.me).catch(() => false);
+    return isOwned ? this.#inAnotherDatabase() : error;
   }
 
   #inAnotherDatabase() {

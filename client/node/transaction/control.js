@@ -67,9 +67,16 @@ function controlOf(statement) {
   return { kind: 'statement' };
 }
 
+/**
+ * Whether the text is certain to be a single SELECT, INSERT, UPDATE, DELETE or WITH.
+ * @type {(text: unknown) => boolean}
+ */
+const isOrdinary = (text) =>
+  typeof text === 'string' && ORDINARY.test(text) && !/;\s*\S/.test(text);
+
 /** One for each statement of the text. @type {(text: string) => Control[]} */
 function controlsIn(text) {
-  if (!text.includes(';') && ORDINARY.test(text)) return [{ kind: 'statement' }];
+  if (isOrdinary(text)) return [{ kind: 'statement' }];
   const controls = [];
   let inBody = false;
   for (const statement of statementsIn(text)) {
@@ -88,4 +95,4 @@ function classify(text) {
   return { kind: MAY_BE_MIXED.find((kind) => kinds.includes(kind)) ?? 'statement' };
 }
 
-module.exports = { classify, controlsIn };
+module.exports = { classify, controlsIn, isOrdinary };

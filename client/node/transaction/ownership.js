@@ -36,6 +36,8 @@ class Ownership {
   own = new Set();
   /** The open transactions in which a hook has asserted the key. @type {Set<Hooked>} */
   hooked = new Set();
+  /** The first block that has made the owner current. @type {object | undefined} */
+  firstBlock;
   /** @type {import('../lease/scope').Scope & {transaction: Transaction, queue: Queue} | null} */
   #scope = null;
   /** How many calls of `transaction` are running or waiting for their turn. */

@@ -4,8 +4,8 @@ import variant
 from stress.mutations.patched_client import assert_in_gate, assert_noticed
 
 
-def case(name):
-    return "node/hooked/test_hooked.py", f"{name} and drizzle"
+def case(name, library="drizzle"):
+    return "node/hooked/test_hooked.py", f"{name} and {library}"
 
 
 def program(name):
@@ -14,11 +14,24 @@ def program(name):
 
 CALL, STATE = "hook/assert_statement.js", "hook/transaction_state.js"
 BLOCK, VERDICT = "hook/current_block.js", "transaction/job_verdict.js"
+PIPELINE, STANDBY = "hook/pipeline.js", ("node/hooked/test_hooked.py", "waits_for_a_standby")
 HANDLES = "node/test_node_client.py", "in_the_background and handles-postgresql"
 # rule: (file, what stands there, what is put in its place, the test)
 RULES = {
     "assertion": (CALL, "const ownership of this.#unasserted", "const ownership of []",
-                  case("an_autocommit")),
+                  case("an_autocommit", "typeorm_wrapped")),
+    "pipelined assertion": (PIPELINE, "const statement of before)", "const statement of [])",
+                            case("an_autocommit")),
+    "wrapper of query": (PIPELINE, "isOriginal(query.method(),", "Boolean(query.method(),",
+                         program("faults")),
+    "new named statement": (PIPELINE, "if (config.name && ", "if (false && ", program("pipelined")),
+    "query_timeout": (PIPELINE, "if (config.query_timeout || ", "if (", program("driver")),
+    "in doubt": (PIPELINE, "!this.#hasSentCommit || hasStopped", "true", program("pipelined")),
+    "Flush before COMMIT": (PIPELINE, "connection.flush();  // or a loss", "//", STANDBY),
+    "reply before the cancel": (CALL, "await nextTurn().then(nextTurn);", ";", STANDBY),
+    "mark of a job": (CALL, "block.runsJob && ", "", program("pipelined")),
+    "question to pg_locks": (CALL, "!steps.mayKeepDue(steps.soFar())", "true",
+                             program("pipelined")),
     "savepoint": (STATE, "return Boolean(savepoint);", "return true;", case("asserts_again")),
     "silent rollback": (CALL, "if (connection.status === 'E')", "if (false)",
                         case("silent_rollback")),

@@ -236,7 +236,7 @@ test('assertOn and finish work on a hooked client', async (t) => {
   }
 });
 
-test('an autocommit statement takes three round trips', async (t) => {
+test('BEGIN travels with an assertion that needs a round trip of its own', async (t) => {
   const { port, order } = await proxy(t);
   for (const options of [{ port }, { port, pipeline: true }]) {
     const client = await hookedClient(t, options), { connection } = client, { parse } = connection;
@@ -245,7 +245,7 @@ test('an autocommit statement takes three round trips', async (t) => {
       return parse.apply(connection, words);
     };
     const before = await order('trips');
-    await own(t, () => client.query('SELECT 1'));
+    await own(t, () => client.query('VALUES (1)'));
     assert.equal(await order('trips') - before, 3);
     await client.end();
   }

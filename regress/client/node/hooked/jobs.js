@@ -234,5 +234,5 @@ test('a failure costs no further round trip once a write has committed', async (
       trips.push(await order('trips') - before);
     }
   });
-  assert.deepEqual(trips, [4, 4]);
+  assert.deepEqual(trips, [2, 2]);
 });

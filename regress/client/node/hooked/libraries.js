@@ -6,6 +6,11 @@ const pg = require('pg');
 
 let savepoints = 0;
 
+/** Beneath a wrapper of `query`, the hook gives each of its statements a round trip. */
+class WrappedClient extends pg.Client {
+  query(...words) { return super.query(...words); }
+}
+
 function onPool(options) {
   const pool = followOwner(new pg.Pool(options));
   return {
@@ -40,6 +45,8 @@ function plainPrisma(pool) {
 const libraries = {
   pg: onPool,
   pg_pipeline: (where) => onPool({ ...where, pipeline: true }),
+  pg_wrapped: (where) => onPool({ ...where, Client: WrappedClient }),
+  typeorm_wrapped: (where) => libraries.typeorm({ ...where, extra: { Client: WrappedClient } }),
 
   prisma(where) {
     const pool = followOwner(new pg.Pool(where));

@@ -11,11 +11,13 @@ from client.python.applications import address
 from commands import run
 from node_modules import generate_prisma, newest_node
 from places import NOT_ON_SQLITE
+from pooler import Pooler
+from synchronous import Pair
 
 pytestmark = [pytest.mark.newest, EXPECTED_IN_LOG]
 HERE = Path(__file__).parent
-LIBRARIES = [("pg", "pg_pipeline", "drizzle", "kysely"), ("prisma",),
-             ("knex", "typeorm", "sequelize", "mikro_orm")]
+LIBRARIES = [("pg", "pg_pipeline", "pg_wrapped", "drizzle", "kysely"), ("prisma",),
+             ("knex", "typeorm", "typeorm_wrapped", "sequelize", "mikro_orm")]
 
 
 @pytest.fixture(name="node", scope="module")
@@ -34,7 +36,7 @@ def players_between_cases(node):
 
 
 @pytest.mark.parametrize("case, library, engine", list(combinations(
-    LIBRARIES, in_gate={"drizzle", "prisma", "typeorm"})))
+    LIBRARIES, in_gate={"drizzle", "prisma", "typeorm_wrapped"})))
 def test_case(case, library, place, database, players, request):
     stage, where = Stage(database), address(place)
     proxy = "'trips'" in str(CASES[case]) and request.getfixturevalue("proxy")
@@ -42,12 +44,25 @@ def test_case(case, library, place, database, players, request):
                   "port": proxy.port if proxy else where["port"]}, stage, proxy)
 
 
-@pytest.mark.long(but="postgresql")
-@NOT_ON_SQLITE
-@pytest.mark.parametrize("program", ["bundles", "driver", "jobs", "mixed", "oddities"])
-def test_program(place, database, node, program):
-    Stage(database)
-    variables = {f"PG{name.upper()}": str(value) for name, value in address(place).items()}
+def assert_passes(node, program, place_address, **variables):
+    variables |= {f"PG{name.upper()}": str(value) for name, value in place_address.items()}
     status, output = run("timeout", "120", node[0], "--test-reporter=tap", HERE / f"{program}.js",
                          env={**os.environ, **node[1], **variables})
     assert status == 0 and re.search(r"^# pass [1-9]\d*\n# fail 0\n", output, re.M), output
+
+
+@pytest.mark.long(but="postgresql")
+@NOT_ON_SQLITE
+@pytest.mark.parametrize("program", ["bundles", "driver", "faults", "jobs", "mixed", "oddities",
+                                     "pipelined"])
+def test_program(place, database, node, program):
+    Stage(database)
+    with Pooler(place.server) as pooler:
+        assert_passes(node, program, address(place), POOLER=str(pooler.folder))
+
+
+def test_a_loss_does_not_cancel_a_commit_that_waits_for_a_standby(node):
+    with Pair() as pair:
+        pair.primary.sql("CREATE TABLE note(n int)")
+        assert_passes(node, "standby", {}, **pair.primary.variables(),
+                      RECEIVER=str(pair.standby.ask("SELECT pid FROM pg_stat_wal_receiver")))
