@@ -28,7 +28,3 @@ class Figure:
 
 def highest(figures):
     return max(figures, key=lambda figure: figure.median)
-
-
-def lowest(figures):
-    return min(figures, key=lambda figure: figure.median)

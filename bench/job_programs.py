@@ -3,7 +3,8 @@
 A program takes `plain` or `hooked`, and a URL. A line of its input is `once` or `bare`, and then
 units, all joined by semicolons. A unit is one step in autocommit, or several steps in a
 transaction, joined by commas. The step `r7` reads row 7, `w7` updates it, and one that begins with
-SELECT is sent as it is. The program answers with the milliseconds of CPU that the line took."""
+SELECT is sent as it is. Java also has `scan`, which reads the million values of the view `wide`.
+The program answers with the milliseconds of CPU that the line took."""
 # The modules of bench/ have no annotations and are not on the path that mypy searches.
 # mypy: disable-error-code=import
 import shutil

@@ -26,13 +26,6 @@ void print(Outcome& all, Seconds took) {
     std::cout << ", \"p" << percent
               << "_ms\": " << (done == 0 ? 0 : 1000 * all.latencies[(done * percent - 1) / 100]);
   }
-  std::cout << ", \"errors\": {";
-  const char* separator = "";
-  for (const auto& [state, count] : all.errors) {
-    std::cout << separator << '"' << state << "\": " << count;
-    separator = ", ";
-  }
-  std::cout << "}";
 }
 
 cpu_set_t allowed_cores() {
@@ -110,9 +103,6 @@ void run(std::vector<Client>& clients, int64_t times, Seconds limit, Seconds pac
   Outcome all;
   for (const Outcome& one : outcomes) {
     all.latencies.insert(all.latencies.end(), one.latencies.begin(), one.latencies.end());
-    for (const auto& [state, often] : one.errors) {
-      all.errors[state] += often;
-    }
   }
   print(all, took);
 }

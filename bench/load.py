@@ -58,7 +58,7 @@ class Load:
         self.tell("run", times, seconds, pace)
 
     def finish(self):
-        """Has done, seconds, p50_ms, p99_ms, p100_ms, and errors by SQLSTATE."""
+        """Has done, seconds, p50_ms, p99_ms and p100_ms."""
         return types.SimpleNamespace(**self.answer())
 
     def run(self, **limits):

@@ -96,7 +96,6 @@ struct Work {
 
 struct Outcome {
   std::vector<double> latencies;
-  std::map<std::string, int> errors;
 };
 
 // left: what all clients together have still to do. Who is ahead takes over from the others, or a
@@ -149,7 +148,6 @@ class Client {
   bool go_on(Outcome& outcome) {
     if (!(work_.pipelined ? receive_all() : receive())) {
       insist(!work_.recovery.empty());
-      ++outcome.errors[sqlstate_];
       recover();
       return false;
     }
@@ -176,9 +174,6 @@ class Client {
 
   bool take(PGresult* result) {
     const bool good = PQresultStatus(result) != PGRES_FATAL_ERROR;
-    if (const char* state = PQresultErrorField(result, PG_DIAG_SQLSTATE)) {
-      sqlstate_ = state;
-    }
     if (PQntuples(result) > 0 && wants_answer_) {
       answer_.assign(PQgetvalue(result, 0, 0), PQgetlength(result, 0, 0));
     }
@@ -316,7 +311,6 @@ class Client {
   int64_t number_ = 0;
   bool wants_answer_ = true;
   std::string answer_;
-  std::string sqlstate_;
 };
 
 #endif

@@ -10,11 +10,9 @@ from typing import Any, Callable
 
 import psycopg
 from pgserver import DATABASE, TOP
-
-sys.path.append(str(TOP / "regress/support"))
-from program import Program  # noqa: E402 (the line before is for these)
-from replica import Replica  # noqa: E402
-from sql_edition import APP, INSTALLER, SqlServer  # noqa: E402
+from program import Program
+from replica import Replica
+from sql_edition import APP, INSTALLER, SqlServer
 
 # A database for each edition, and one without Fence for the peers.
 DATABASES = {"extension": "with_extension", "sql": DATABASE, "": "without_fence"}

@@ -1,4 +1,4 @@
-"""What was measured: Markdown on the terminal and in latest.md, flat figures in latest.json."""
+"""What was measured: Markdown in latest.md, flat figures in latest.json."""
 import json
 import textwrap
 
@@ -28,7 +28,6 @@ class Report:
 
     def say(self, paragraph):
         self.paragraphs.append(paragraph)
-        print(paragraph, end="\n\n", flush=True)
 
     def table(self, title, header, rows, remark=""):
         self.say(f"### {title}")

@@ -22,12 +22,6 @@ def interleave(names, rounds, measure):
             for name, taken in samples.items()}
 
 
-def join(first, second):
-    """What two runs of interleave have found, as of one."""
-    return {name: types.SimpleNamespace(**{what: Figure(figure.values + getattr(second[name], what).values)
-                                           for what, figure in vars(one).items()}) for name, one in first.items()}
-
-
 def sample(stage, load, **limits):
     """One round of one variant: entries a second, and what an entry costs."""
     flushes, wal = stage.wal()

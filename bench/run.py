@@ -22,12 +22,11 @@ from scale import SCALES  # noqa: E402
 from work import PAYLOAD_BYTES  # noqa: E402
 
 # Each has run(server, scale, report).
-BULK = ("bulk_sql", "bulk_extension", "bulk_sqlite", "bulk_ordinary", "bulk_growth", "bulk_mixed")
-WITH_TARGETS = ("job", "append", "batch", "reads", "traces", "instructions", "claims", "refusals", "protect", "acquire",
-                "quorum", "locks", "sql_edition", "campaigns", "history", "sqlite", *BULK)
-OTHERS = ("blocks", "services", "leases", "layout", "growth", "scaling", "buffers", "clients", "trips",
-          "cycles", "idle", "fleets", "recovery", "status", "released", "shortcuts", "pinned")
-PARTS = {name: importlib.import_module(f"parts.{name}") for name in WITH_TARGETS + OTHERS}
+BULK = ("bulk_sql", "bulk_extension", "bulk_sqlite", "bulk_mixed")
+OTHERS = ("reads", "traces", "instructions", "claims", "protect", "acquire", "quorum", "sql_edition", "campaigns",
+          "history", *BULK, "blocks", "services", "leases", "layout", "growth", "scaling", "buffers", "clients",
+          "trips", "cycles", "idle", "fleets", "recovery", "status", "shortcuts", "pinned")
+PARTS = {name: importlib.import_module(f"parts.{name}") for name in targets.PARTS + OTHERS}
 
 # Neither a checkpoint nor a vacuum is to fall into the round of one variant.
 SETTINGS = {"fsync": "on", "shared_buffers": "1GB", "min_wal_size": "2GB", "max_wal_size": "8GB",
@@ -62,7 +61,7 @@ def run_part(name, server, scale, report):
     finally:
         took = report.note(f"seconds.{name}", time.monotonic() - begin)
         report.save()
-        print(f"({name}: {took:.0f} s)\n", file=sys.stderr)
+        print(f"({name}: {took:.0f} s)", file=sys.stderr)
 
 
 def flush_ms(server):
@@ -94,9 +93,11 @@ def main():
                    "Ratios are computed per round: median (min..max). The baseline is a plain INSERT. With enough cores,\n"
                    f"each client shares one with its backend. A flush takes {report.note('disk.flush_ms', flush_ms(server))} ms.")
         good = [run_part(name, server, scale, report)
-                for name in arguments.parts or (PARTS if scale.thorough else WITH_TARGETS)]
-    targets.tell(report)
+                for name in arguments.parts or (PARTS if scale.thorough else targets.PARTS)]
+    summary = targets.tell(report)
     report.save()
+    # The tables of all parts would push the targets off the screen.
+    print(*(report.paragraphs if arguments.parts else summary), sep="\n\n")
     if scale.thorough:
         plot.draw_costs(report.folder / "cost.svg", report.figures)
     print(f"(saved in {report.folder}: latest.md, latest.json)", file=sys.stderr)

@@ -4,7 +4,6 @@
 from functools import partial
 from typing import Any
 
-from figure import Figure
 from lock_services import Etcd, Redis
 from lock_sessions import Acquire, Table
 from parts import locks
@@ -40,15 +39,12 @@ def one_client(stage: Stage, scale: Scale, report: Report) -> None:
         owner.lock("own")
         cases[f"acquire.{name}.renew"] = locks.Case(
             "… renewal", [owner], partial(locks.timed, owner.renew, "own"))
-    found = locks.measure_cases(
+    locks.measure_cases(
         cases, scale, report, "Leases on keys, one client",
         "A handoff is timed from just before the owner sends its release until the waiter's call"
         " returns. Fence wakes its waiter, and one flush serves both calls; the others poll"
         " every millisecond. Redis does not persist. etcd uses its JSON gateway and one lease for"
         " all its locks. Only Fence refuses the writes of a former owner.")
-    flush = report.figures["disk.flush_ms"]
-    report.note("acquire.handoff.beyond_flush_ms",
-                Figure(ms - flush for ms in found["acquire.fence.handoff"].p50_ms.values))
 
 
 def throughput(stage: Stage, scale: Scale, report: Report) -> None:

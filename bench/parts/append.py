@@ -7,10 +7,10 @@ import time
 import types
 
 import plot
-from figure import Figure, highest, lowest
+from figure import Figure
 from pgserver import Server
 from report import Report
-from rounds import compare, join
+from rounds import compare
 from scale import Scale
 from stage import KEYS, Stage
 from variants import ALL, BY_HAND, PAIR, TITLES, changed
@@ -29,16 +29,6 @@ def scale_for(scale, clients, sync):
     return dataclasses.replace(scale, rounds=2 * scale.rounds, seconds=longer * scale.seconds)
 
 
-def measure_hot_again(server, scale, found):
-    """A set of sessions is a few percent faster or slower than the next for as long as it lives, which
-    is all the room that the targets of the hot record leave."""
-    clients = max(found)
-    for _ in range(scale.more_sessions):
-        with Stage(server, ALL) as stage:
-            loads = stage.loads(changed(ALL, keys=HOT), clients)
-            found[clients] = join(found[clients], compare(stage, loads, scale_for(scale, clients, "on"), "on"))
-
-
 def measure(server, scale, keys):
     """{synchronous_commit: {clients: figures}}"""
     found = {sync: {} for sync in SYNC if scale.thorough or (keys, sync) != (HOT, "off")}
@@ -48,8 +38,6 @@ def measure(server, scale, keys):
                 loads = stage.loads(changed(ALL, keys=keys), clients)
                 for sync in found:
                     found[sync][clients] = compare(stage, loads, scale_for(scale, clients, sync), sync)
-    if keys == HOT:
-        measure_hot_again(server, scale, found["on"])
     return found
 
 
@@ -67,14 +55,9 @@ def rows_of(report, key, clients, found):
 
 
 def sum_up(report, own):
-    cpu = {sync: [one["fence"].cpu_us / one["floor"].cpu_us for one in own[sync].values()] for sync in SYNC}
-    # Without the flush, whose CPU both pay and which would flatter the ratio.
-    report.note("pg.append.cpu_ratio", Figure(value for figure in cpu["off"] for value in figure.values))
-    for sync, end in SYNC.items():
-        report.note(f"pg.append{end}.worst_cpu_ratio", highest(cpu[sync]))
-        for name in BY_HAND:
-            report.note(f"pg.append{end}.worst_over_{name}",
-                        lowest(one["fence"].rate / one[name].rate for one in own[sync].values()))
+    """Without the flush, whose CPU both pay and which would flatter the ratio."""
+    ratios = [one["fence"].cpu_us / one["floor"].cpu_us for one in own["off"].values()]
+    report.note("pg.append.cpu_ratio", Figure(value for ratio in ratios for value in ratio.values))
 
 
 class PsycopgLoad:

@@ -79,15 +79,15 @@ class Fleet:
                 orphans or self.shards // len(self.labels))
 
 
-def events(fleet: Fleet) -> Iterator[tuple[str, str, int, tuple[float, int, int]]]:
-    """Each event's name, title, the seconds that it must wait by design, and what was measured."""
+def events(fleet: Fleet) -> Iterator[tuple[str, str, tuple[float, int, int]]]:
+    """Each event's name and title, and what was measured."""
     for _ in range(4):
         fleet.start()
-    yield "deploy", "rolling deploy of 4, each step", 0, fleet.measure(*[fleet.replace_oldest] * 4)
-    yield "join", "a fifth joins", fleet.warmup, fleet.measure(fleet.start)
-    for name, number, wait in (("term", signal.SIGTERM, 0), ("kill", signal.SIGKILL, fleet.lease),
-                               ("freeze", signal.SIGSTOP, fleet.lease)):
-        yield name, number.name, wait, fleet.measure(lambda: fleet.signal_oldest(number))
+    yield "deploy", "rolling deploy of 4, each step", fleet.measure(*[fleet.replace_oldest] * 4)
+    yield "join", "a fifth joins", fleet.measure(fleet.start)
+    for name, number in (("term", signal.SIGTERM), ("kill", signal.SIGKILL),
+                         ("freeze", signal.SIGSTOP)):
+        yield name, number.name, fleet.measure(lambda: fleet.signal_oldest(number))
 
 
 def idle_percent(stage: Stage, scale: Scale) -> float:
@@ -109,8 +109,8 @@ def run(server: Server, scale: Scale, report: Report) -> None:
     moves, idle = [], []
     for edition, make in ("extension", Stage), ("sql", SqlStage):
         with make(server) as stage:
-            for name, title, wait, (seconds, made, fewest) in events(Fleet(stage, 64, scale)):
-                report.note(f"fleets.{edition}.{name}.extra_seconds", seconds - wait)
+            for name, title, (seconds, made, fewest) in events(Fleet(stage, 64, scale)):
+                report.note(f"fleets.{edition}.{name}.seconds", seconds)
                 report.note(f"fleets.{edition}.{name}.extra_moves", made - fewest)
                 moves.append([edition, title, seconds, made, fewest])
         with make(server) as stage:

@@ -21,14 +21,14 @@ def inherit_a_log(stage):
     stage.claim(keys)
 
 
-def rows_of(report, figure, count, stage, cases, others):
-    floor, fence = (count(stage, {case: works[name] for case, (_, works) in cases.items()}) for name in PAIR)
+def rows_of(report, stage, cases, others):
+    floor, fence = (callgrind.by_driver(stage, {case: works[name] for case, (_, works) in cases.items()}) for name in PAIR)
     for case, (title, _) in cases.items():
-        yield (f"Fence, {title}", report.note(f"pg.{case}.{figure}", fence[case]),
-               report.note(f"pg.{case}.floor_{figure}", floor[case]),
-               report.note(f"pg.{case}.{figure}_ratio", fence[case] / floor[case]))
-    for name, counted in (count(stage, others) if others else {}).items():
-        yield TITLES[name], counted, floor["append"], report.note(f"pg.{name}.{figure}_ratio", counted / floor["append"])
+        yield (f"Fence, {title}", report.note(f"pg.{case}.instructions", fence[case]),
+               report.note(f"pg.{case}.floor_instructions", floor[case]),
+               report.note(f"pg.{case}.instructions_ratio", fence[case] / floor[case]))
+    for name, counted in (callgrind.by_driver(stage, others) if others else {}).items():
+        yield TITLES[name], counted, floor["append"], report.note(f"pg.{name}.instructions_ratio", counted / floor["append"])
 
 
 def run(_, scale, report):
@@ -37,10 +37,6 @@ def run(_, scale, report):
     with Server(conf=callgrind.SETTINGS) as server, Stage(server, PAIR | others) as stage:
         inherit_a_log(stage)
         server.stop()
-        report.table("Instructions by PREPARE and EXECUTE, single-user server", header,
-                     rows_of(report, "instructions", callgrind.by_execute, stage, cases, {}),
-                     "Both sides parse the EXECUTE and its literals each time. Fence may take a different path"
-                     " here than for the autocommit call that a driver sends.")
         server.start(under=callgrind.command(server))
         report.table("Instructions by a driver: a real backend, extended protocol, binary parameters", header,
-                     rows_of(report, "driver_instructions", callgrind.by_driver, stage, cases, others))
+                     rows_of(report, stage, cases, others))

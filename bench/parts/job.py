@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, Callable, Collection, Iterator
 
 import callgrind
-from figure import highest
+from figure import Figure
 from job_programs import CLIENTS, TABLES, WRITES, Program, line, program
 from parts import trips
 from parts.sql_edition import SqlStage
@@ -21,6 +21,10 @@ from stage import Stage
 
 DELAY_MS = 1
 SHAPES = "autocommit", "transactions"
+# The clients whose hook sends the assertion with the statement. The targets for time are theirs.
+PIPELINED = "django", "sqlalchemy", "pg", "prisma"
+# These runtimes compile a function fully only after some thousand calls.
+COMPILING = "pg", "prisma", "jdbc"
 EDITIONS = "extension", "sql"
 # By variant: the program's mode, the job's guard, and the edition of its database.
 VARIANTS = {"lock": ("plain", "lock", "extension"), "extension": ("hooked", "once", "extension"),
@@ -29,6 +33,8 @@ HEADER = "client", "job", "advisory lock", "extension", "SQL edition"
 RATIOS = "extension, ratio", "SQL edition, ratio"
 # After a job of so many writes, the drivers have prepared and the server has settled on its plans.
 WARM_UP = 12
+# What a job takes beyond one of so many writes leaves out taking and releasing the key.
+SHORT = 2
 Programs = dict[str, Program]
 Ask = Callable[[str], str]
 
@@ -77,19 +83,36 @@ def row(report: Report, client: str, shape: str, what: str, found: dict[str, Any
               for name in EDITIONS)]
 
 
+def note_worst(report: Report, what: str, clients: Collection[str] = PIPELINED) -> None:
+    """Notes the highest median of a figure among the clients and their jobs, for its target."""
+    if found := [value for key, value in report.figures.items() if key.endswith(f".{what}")
+                 and key.startswith(tuple(f"job.{client}." for client in clients))]:
+        report.note(f"job.{what}", max(found))
+
+
 def count_trips(server: Server, programs: Programs, scale: Scale, report: Report) -> None:
     rows = []
     for client, variants in runners(server, programs):
         for shape in SHAPES:
-            whole, short = ({name: one.run(shape, writes)["trips"]
-                             for name, one in variants.items()} for writes in (scale.job_writes, 2))
-            added = max(whole[name] - short[name] for name in EDITIONS) - (
-                whole["lock"] - short["lock"])
+            whole = {name: one.run(shape, scale.job_writes)["trips"]
+                     for name, one in variants.items()}
+            more = {name: whole[name] - one.run(shape, SHORT)["trips"]
+                    for name, one in variants.items()}
+            added = max(more[name] for name in EDITIONS) - more["lock"]
             rows.append([*row(report, client, shape, "trips", whole)[:len(HEADER)],
                          report.note(f"job.{client}.{shape}.added_trips", added)])
+    note_worst(report, "added_trips")
     report.table("A job: round trips", (*HEADER, "added to statements"), rows,
-                 "The last column compares what the job takes beyond a job of two writes, and so"
-                 " leaves out taking and releasing the key.")
+                 "The last column leaves out taking and releasing the key.")
+
+
+def instructions_of(server: Server, ask: Ask, job: str) -> int:
+    """Those that the application's backend has run since the last call, this job included."""
+    before = callgrind.dumps(server)
+    ask(job)
+    ask(f"bare;SELECT {callgrind.MARK}()")
+    [dump] = callgrind.dumps(server) - before
+    return int(callgrind.total(dump))
 
 
 def count_instructions(_: Server, programs: Programs, scale: Scale, report: Report) -> None:
@@ -102,23 +125,16 @@ def count_instructions(_: Server, programs: Programs, scale: Scale, report: Repo
             found: dict[str, dict[str, float]] = {shape: {} for shape in shapes}
             for name, (mode, guard, edition) in VARIANTS.items():
                 with trips.started(*command(mode, trips.url_of(dsns[edition]))) as ask:
-                    ask(line(guard, "autocommit", WARM_UP))
-                    ask(line(guard, "transactions", WARM_UP))
-                    since_last_mark(server, ask)
+                    for shape in SHAPES:
+                        instructions_of(server, ask, line(guard, shape, WARM_UP))
                     for shape in shapes:
-                        ask(line(guard, shape, writes))
-                        found[shape][name] = since_last_mark(server, ask) * WRITES / writes / 1e6
+                        short, long = (instructions_of(server, ask, line(guard, shape, count))
+                                       for count in (SHORT, SHORT + writes))
+                        found[shape][name] = (long - short) * WRITES / writes / 1e6
             rows += [row(report, client, shape, "instructions", found[shape]) for shape in shapes]
     report.table("A job: millions of server instructions", (*HEADER, *RATIOS), rows,
-                 f"Those of the application's connection, counted for {writes} writes and scaled"
-                 f" to {WRITES}. The job `reads` has only the reads, in autocommit.")
-
-
-def since_last_mark(server: Server, ask: Ask) -> int:
-    before = set(server.folder.glob("counts.*.*"))
-    ask(f"bare;SELECT {callgrind.MARK}()")
-    [dump] = set(server.folder.glob("counts.*.*")) - before
-    return int(callgrind.total(dump))
+                 f"Those of its statements, counted for {writes} writes and scaled to {WRITES}."
+                 " The job `reads` has only the reads, in autocommit.")
 
 
 def time_jobs(server: Server, programs: Programs, scale: Scale, report: Report) -> None:
@@ -133,32 +149,35 @@ def time_jobs(server: Server, programs: Programs, scale: Scale, report: Report) 
             for what, rows in tables.items():
                 rows.append(row(report, client, shape, what,
                                 {name: getattr(one, what) for name, one in found.items()}))
-    report.table(f"A job: elapsed ms, with {DELAY_MS} ms of delay", (*HEADER, *RATIOS), tables["ms"])
+    for edition in EDITIONS:
+        note_worst(report, f"{edition}.ms_ratio")
+    report.table(f"A job: elapsed ms at {DELAY_MS} ms of delay", (*HEADER, *RATIOS), tables["ms"])
     report.table("A job: ms of the client's CPU", (*HEADER, *RATIOS), tables["cpu_ms"])
+
+
+def compare_cpu(plain: Ask, hooked: Ask, job: str, rounds: int) -> list[Figure]:
+    found = interleave([plain, hooked], rounds, lambda ask: {"cpu_ms": float(ask(job))})
+    return [one.cpu_ms for one in found.values()]
 
 
 def time_unowned(server: Server, programs: Programs, scale: Scale, report: Report) -> None:
     rows = []
     with databases(server) as dsns:
+        server.sql(f"ALTER DATABASE {Stage.database} SET synchronous_commit = off")
+        url = trips.url_of(dsns["extension"])
         for client, command in programs.items():
             jobs = {shape: line("bare", shape, scale.job_writes) for shape in SHAPES}
             if client == "jdbc":
                 jobs["million_values"] = "bare;scan"
-            url = trips.url_of(dsns["extension"])
             with (trips.started(*command("plain", url)) as plain,
                   trips.started(*command("hooked", url)) as hooked):
-                hooked(line("once", "autocommit", 2))  # From now on, Node tracks the owner.
+                hooked(line("once", "autocommit", SHORT))  # From now on, Node tracks the owner.
                 for shape, job in jobs.items():
-                    def measure(ask: Ask) -> dict[str, float]:
-                        return {"cpu_ms": float(ask(job))}
-                    # A JVM compiles a method fully after some thousand calls.
-                    interleave([plain, hooked], 3 * scale.rounds if client == "jdbc" else 1, measure)
-                    bare, with_hook = (one.cpu_ms for one in
-                                       interleave([plain, hooked], scale.rounds, measure).values())
-                    rows.append([CLIENTS[client][0], shape.replace("_", " "), bare, with_hook,
-                                 report.note(f"job.{client}.{shape}.unowned_ratio",
-                                             with_hook / bare)])
-    report.note("job.unowned_ratio", highest(one[-1] for one in rows))
+                    compare_cpu(plain, hooked, job, 2 * scale.rounds if client in COMPILING else 1)
+                    bare, with_hook = compare_cpu(plain, hooked, job, scale.rounds)
+                    ratio = report.note(f"job.{client}.{shape}.unowned_ratio", with_hook / bare)
+                    rows.append([CLIENTS[client][0], shape, bare, with_hook, ratio])
+    note_worst(report, "unowned_ratio", CLIENTS)
     report.table("The hook without an owner: ms of the client's CPU",
                  ("client", "job", "plain", "hooked", "ratio"), rows)
 

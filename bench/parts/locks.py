@@ -4,15 +4,17 @@ import functools
 import itertools
 import statistics
 import subprocess
+import tempfile
 import threading
 import time
 from pathlib import Path
 
+import sqlite_driver
 from lock_services import Etcd, Redis
 from lock_sessions import Advisory, Delegation, RowLock, Table
 from rounds import compare, interleave
 from stage import Stage
-from work import Work, key_in_sql
+from work import WRITER, Work, key_in_sql
 
 TIMES = 30  # in each round
 HELD_TIMES = 10_000
@@ -119,7 +121,6 @@ def measure_cases(cases, scale, report, title, remark):
     report.table(title, ("variant", "requests", "flushes", "WAL bytes", "context switches", "p50 ms"), [
         (cases[name].title, *(report.note(f"{name}.{what}", figure).median for what, figure in vars(one).items()))
         for name, one in found.items()], remark)
-    return found
 
 
 def one_client(stage, scale, report):
@@ -165,6 +166,32 @@ def many_clients(stage, scale, report):
                  ("clients", "Fence", "lock table", "advisory locks", "Fence vs lock table"), rows)
 
 
+def on_sqlite(folder, extension, scale, report):
+    def grant_and_release():
+        token, = fenced.execute("SELECT delegation_grant('bench', 'warm', ?, 30000, 0)->>'token'", [WRITER]).fetchone()
+        fenced.execute("SELECT delegation_release('bench', 'warm', ?, ?)", [WRITER, token]).fetchone()
+
+    def update_twice():
+        plain.execute("UPDATE lock SET owner = ?, until = unixepoch() + 30 WHERE name = 'warm'"
+                      " AND (owner IS NULL OR until < unixepoch())", [WRITER])
+        plain.execute("UPDATE lock SET owner = NULL WHERE name = 'warm' AND owner = ?", [WRITER])
+
+    rows = []
+    with (contextlib.closing(sqlite_driver.open_file(folder / "fenced.db", extension)) as fenced,
+          contextlib.closing(sqlite_driver.open_file(folder / "plain.db", None)) as plain):
+        plain.executescript("CREATE TABLE lock(name TEXT PRIMARY KEY, owner TEXT, until INTEGER);"
+                            " INSERT INTO lock(name) VALUES ('warm')")
+        for sync in "full", "normal":
+            for db in fenced, plain:
+                db.execute(f"PRAGMA synchronous = {sync}")
+            fence, table = (one.us for one in interleave([grant_and_release, update_twice], 3 * scale.rounds, lambda call: {
+                "us": 1e6 * statistics.median(timed(call) for _ in range(TIMES))}).values())
+            rows.append((sync.upper(), fence.median, table.median,
+                         report.note(f"delegation.sqlite.{sync}.throughput_ratio", table / fence)))
+    report.table("Record locks on SQLite, from Python: µs for a lock and its release",
+                 ("synchronous", "Fence", "lock table", "throughput vs lock table"), rows)
+
+
 def make_tables(observer):
     observer.execute("CREATE TABLE lock(name text PRIMARY KEY, owner text, until timestamptz) WITH (fillfactor = 50)")
     observer.execute(f"INSERT INTO lock SELECT {key_in_sql('i')} FROM generate_series(0, 7) AS i"
@@ -195,3 +222,5 @@ def run(server, scale, report):
             one_client(stage, scale, report)
         while_held(stage, report)
         many_clients(stage, scale, report)
+    with tempfile.TemporaryDirectory() as folder:
+        on_sqlite(Path(folder), server.build / "sqlite/fence.so", scale, report)

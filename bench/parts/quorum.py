@@ -1,19 +1,14 @@
 """A claim under policy quorum vs a one-row UPDATE, with a synchronous standby on this machine."""
 # The modules of bench/ have no annotations and are not on the path that mypy searches.
 # mypy: disable-error-code=import
-import sys
-from pathlib import Path
-
 from pgserver import Server
 from report import Report
 from rounds import compare
 from scale import Scale
 from stage import Stage
+from synchronous import Pair
 from variants import CLAIM
 from work import NAMESPACE, Work, key_in_sql
-
-sys.path.append(str(Path(__file__).resolve().parents[2] / "regress/support"))
-from synchronous import Pair  # noqa: E402 (the line before is for this)
 
 CLIENTS = 1, 8
 WORKS = {"update": Work(["UPDATE plain SET epoch = {idx}, writer = {writer}"

@@ -103,12 +103,9 @@ def note_figures(found: dict[str, Results], report: Report) -> None:
             report.note(f"recovery.{name}.{one.name}.stale", result.stale)
             if result.seconds is not None:
                 report.note(f"recovery.{name}.{one.name}.seconds", result.seconds)
-    own = [(FAULTS[name], one, result) for name, results in found.items()
-           for one, result in results.items() if one.edition]
-    report.note("recovery.stale", sum(result.stale for *_, result in own))
-    report.note("recovery.never", sum(result.seconds is None for *_, result in own))
-    report.note("recovery.exits", sum(result.exits for *_, result in own))
-    report.note("recovery.missed", sum(is_missed(*case) for case in own))
+    own = [result for results in found.values() for one, result in results.items() if one.edition]
+    report.note("recovery.stale", sum(result.stale for result in own))
+    report.say(f"Healthy processes of Fence that exited: {sum(result.exits for result in own)}.")
 
 
 def tell(found: dict[str, Results], lease: int, report: Report) -> None:
@@ -129,7 +126,6 @@ def tell(found: dict[str, Results], lease: int, report: Report) -> None:
         for name, results in found.items() for kind, target in FAULTS[name].targets.items()]
     if "restart" in found:
         fleets = [found["restart"].get(Contestant("fleet", *column)) for column in columns]
-        report.note("recovery.moved", max(fleet.moved for fleet in fleets if fleet))
         rows.append(["shards of 12 that the restart moved", "fleet", 2,
                      *(fleet.moved if fleet else "" for fleet in fleets)])
     report.table("Recovery of each client", (

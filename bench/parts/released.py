@@ -1,4 +1,4 @@
-"""Server instructions of the SQL edition's calls, beside those of release 0.5.0."""
+"""Server instructions of the SQL edition's calls, beside those of the last release."""
 # The modules of bench/ have no annotations and are not on the path that mypy searches.
 # mypy: disable-error-code="import, misc"
 import json
@@ -7,13 +7,17 @@ from typing import Any, Iterable
 
 import bulk_cases
 import callgrind
-from parts import acquire, bulk_ordinary, campaigns
+from parts import acquire, campaigns
 from parts.sql_edition import APP, SqlStage
 from pgserver import Server
 from report import Report
 from variants import CLAIM, OWNER, PAIR, batches, in_block
 from work import NAMESPACE, WRITER, Work, key_of
 
+RELEASE = "0.6.0"
+# These calls are so long that few repeats give a steady count.
+REPEATS = 10
+KEYS = json.dumps([key_of(0)])
 RENEWED = json.dumps([{"namespace": NAMESPACE, "key": key_of(0), "epoch": 1, "writer": WRITER}])
 
 
@@ -21,23 +25,27 @@ def call(text: str) -> Work:
     return Work([f"SELECT * FROM fence.{text}"])
 
 
-# Assertions, appends and renewals, which have the stricter target.
-FREQUENT = {
-    "assert": ("assertion", Work(["BEGIN", f"SELECT fence.fence_assert({OWNER})", "COMMIT"])),
-    "update": bulk_ordinary.CASES["update"],
+ROWS = 100
+ASSERT = f"SELECT fence.fence_assert({OWNER})"
+UPDATE = "UPDATE {} SET balance = balance + 1"
+CASES = {
+    "assert": ("assertion", Work(["BEGIN", ASSERT, "COMMIT"])),
+    "update": ("assert and UPDATE one row",
+               Work(["BEGIN", ASSERT, UPDATE.format("owned"), "COMMIT"])),
     "append": ("append", PAIR["fence"]),
     "block5": ("five appends in a block", in_block(5)["fence"]),
     "batch100": ("batch of 100", batches(100)["fence"]),
     "renew": ("renewal", call(f"fence_renew({OWNER})")),
-    "renew_many": ("fence_renew_many of one key", call(f"fence_renew_many('{RENEWED}')"))}
-OTHERS = {
+    "renew_many": ("fence_renew_many of one key", call(f"fence_renew_many('{RENEWED}')")),
     "once": ("fence_once by its owner", call(f"fence_once({{namespace}}, 'job', '{WRITER}', 1)")),
     "depose": ("fence_depose without an owner", call("fence_depose({namespace}, 'nobody')")),
-    "assert_many": ("fence_assert_many of one key", bulk_ordinary.asserted(["0"])),
+    "assert_many": ("fence_assert_many of one key", Work([
+        "BEGIN", f"SELECT fence.fence_assert_many({{namespace}}, '{KEYS}', 1, {{writer}})",
+        "COMMIT"])),
     "acquire": ("acquire and release", acquire.PAIRS["fence"].but(prefix="leased-")),
     "acquire_new": ("acquire of a new key", call("fence_acquire({namespace}, 'new' || {idx})")),
     "campaign": ("campaign and resign", campaigns.CALLS["pair"][-1]),
-    "poll": bulk_ordinary.CASES["poll"],
+    "poll": ("a refused poll", campaigns.CALLS["poll"][-1]),
     "claim": ("claim", Work([CLAIM], prefix="raised-")),
     "check": ("fence_check", call(f"fence_check({OWNER})")),
     "evict": ("fence_evict", call(f"fence_evict({OWNER})")),
@@ -46,11 +54,15 @@ OTHERS = {
     "keys": ("oplog_keys of one key", call("oplog_keys({namespace}, '', NULL, 1)")),
     "members": ("fence_candidates of four members",
                 call("fence_candidates WHERE namespace = 'fleet'")),
-    "unlisted": bulk_ordinary.CASES["unlisted"]}
-ROWS = 1000
-BULK = {"bulk": ("bulk UPDATE of an unlisted column, per row",
-                 Work([bulk_cases.UPDATE.format(table="fenced")], entries=ROWS))}
-CASES = FREQUENT | OTHERS | BULK
+    "unlisted": ("one UPDATE of an unlisted column",
+                 Work([UPDATE.format("fenced") + " WHERE id = 1"])),
+    "bulk": ("bulk UPDATE of an unlisted column, per row",
+             Work([bulk_cases.UPDATE.format(table="fenced")], entries=ROWS))}
+HELD = f"""SELECT fence.fence_campaign('{NAMESPACE}', '{key_of(0, campaigns.HELD)}', '{WRITER}',
+    3600000, 'leader')"""
+OWNED_TABLE = f"""CREATE TABLE owned(key text PRIMARY KEY, balance bigint);
+    INSERT INTO owned VALUES ('{key_of(0)}', 0); GRANT ALL ON owned TO {APP};
+    SELECT fence.fence_protect('owned', '{NAMESPACE}', '["key"]')"""
 MEMBERS = f"""SELECT fence.fence_campaign('fleet', 'member/' || i, '{WRITER}', 3600000)
     FROM generate_series(1, 4) AS i"""
 BULK_TABLE = f"""SET search_path = public, fence;
@@ -62,26 +74,26 @@ BULK_TABLE = f"""SET search_path = public, fence;
 
 class ReleasedStage(SqlStage):
     def script(self) -> Path:
-        return Path(__file__).resolve().parents[2] / "migrations/portable/fence-0.5.0.sql"
+        return Path(__file__).resolve().parents[2] / f"migrations/portable/fence-{RELEASE}.sql"
 
 
 def count(kind: type[SqlStage], names: Iterable[str] = CASES, change: str = "") -> dict[str, float]:
     """change: SQL that the installer runs first."""
     with Server(conf=callgrind.SETTINGS) as server, kind(server) as stage:
-        bulk_ordinary.prepare(stage)
         stage.claim([key_of(0)])
-        stage.sql(f"{MEMBERS}; {BULK_TABLE}; {change}")
+        stage.sql(f"{HELD}; {MEMBERS}; {OWNED_TABLE}; {BULK_TABLE}; {change}")
         server.stop()
         server.start(under=callgrind.command(server))
         works = {name: CASES[name][1] for name in names}
-        counted: dict[str, float] = callgrind.by_driver(stage, works)
+        counted: dict[str, float] = callgrind.by_driver(stage, works, REPEATS)
     return counted
 
 
 def run(_server: Server, _scale: Any, report: Report) -> None:
     before, now = count(ReleasedStage), count(SqlStage)
-    report.table("The SQL edition: instructions beside 0.5.0, by a driver",
-                 ("call", "0.5.0", "now", "ratio"),
+    report.note("released.instructions_ratio", max(now[name] / before[name] for name in CASES))
+    report.table(f"The SQL edition: instructions beside {RELEASE}, by a driver",
+                 ("call", RELEASE, "now", "ratio"),
                  [(title, before[name], now[name],
                    report.note(f"released.{name}.instructions_ratio", now[name] / before[name]))
                   for name, (title, _) in CASES.items()])
