@@ -12,14 +12,14 @@ from .._connection import statements as sql
 from .._connection.connection import first
 from .._connection.postgresql import BROKEN, IDLE, INERROR, INTRANS
 from .._connection.transient_errors import driver_error
-from .._current import unfenced
+from .._current import scopes, unfenced
 from .._errors import FenceError, SetupError
 from .._transaction.application_drivers import Joined
 from .._transaction.control import COMMIT, ROLLBACK, Control, Kind
 from . import adapter_sqlalchemy_orm as orm_changes
 from .assert_statement import through_hook
 from .connection_state import HookedConnection, require_names
-from .copies import reserve
+from .copies import is_in_foreign_block, reserve
 from .pipeline_psycopg import can_pipeline, is_original
 
 EXECUTES = "do_execute", "do_executemany", "do_execute_no_params"
@@ -95,6 +95,10 @@ class Hook:
         # A DBAPI connection takes no attribute, so its id is the key while it is in a transaction.
         self.states: dict[int, HookedConnection] = {}
 
+    def is_idle(self) -> bool:
+        """Whether no connection can need the hook. It saves creating a state for each statement."""
+        return not (self.states or self.require_owner or scopes.get() or is_in_foreign_block())
+
     def state_of(self, connection: Any) -> HookedConnection:
         db = getattr(connection, "dbapi_connection", connection)  # The pool lends a proxy.
         return self.states.get(id(db)) or self.connection_class(db, self.require_owner)
@@ -109,6 +113,9 @@ class Hook:
                 self.states.pop(id(hooked.db), None)
 
     def end(self, control: Control | None, own: Callable[[Any], object], connection: Any) -> None:
+        if self.is_idle():
+            own(connection)
+            return
         hooked = self.state_of(connection)
         if control is COMMIT or control and hooked.has_owned_transaction():
             return self.call(hooked, control, partial(own, connection))
@@ -145,7 +152,7 @@ def listener_for(event: str) -> Callable[..., bool]:
                 getattr(dialect, event)(cursor, statement, *rest)
 
         dialect: Any = getattr(context := rest[-1], "dialect", None)
-        if not (found := getattr(dialect, orm_changes.HOOK, None)):
+        if not (found := getattr(dialect, orm_changes.HOOK, None)) or found.is_idle():
             return False
         if not (hooked := found.state_of(context.root_connection.connection)).needs_hook():
             return False
