@@ -217,6 +217,23 @@ final class JobTraps extends OneConnection {
     ask("stored", "1 2 3");
   }
 
+  /** The trigger runs at the COMMIT. The SQL edition's short path does not call admit_owner. */
+  void oneAssertionOnTheShortPath() throws Exception {
+    sql(
+        db,
+        """
+        CREATE FUNCTION public.check_calls() RETURNS trigger LANGUAGE plpgsql AS $$
+        DECLARE
+          seen jsonb := jsonb_object_agg(funcname, calls) FROM pg_stat_xact_user_functions
+            WHERE funcname IN ('fence_assert', 'admit_owner');
+        BEGIN ASSERT seen = '{"fence_assert": 1}', seen; RETURN NULL; END $$;
+        CREATE CONSTRAINT TRIGGER check_calls AFTER INSERT ON note INITIALLY DEFERRED
+          FOR EACH ROW EXECUTE FUNCTION check_calls()
+        """);
+    key.once(1, owner -> write(1));
+    ask("stored", "1");
+  }
+
   private Work<Exception> beforeAnError(Fence.Action<Exception> call) {
     return owner -> {
       call.run();

@@ -14,6 +14,7 @@ TRAPS = {name: body for file in sorted(HERE.glob("*Traps.java"))
 # Their leases must outlast a pause of the JVM on a busy machine.
 MUST_BE_RENEWED = ("each_statement_is_progress", "a_loss_cancels_the_running_statement",
                    "a_busy_transaction_keeps_the_key_and_an_idle_one_loses_it")
+COUNTS_CALLS = "oneAssertionOnTheShortPath"
 
 
 def command():
@@ -32,6 +33,9 @@ def play(request, players, name, pool, dsn=None, mode="", **order):
     database.rows("GRANT CREATE ON SCHEMA public TO PUBLIC")
     if name in MUST_BE_RENEWED:
         order["shortLease"] = 6000
+    if name == COUNTS_CALLS:
+        [(dbname,)] = database.rows("SELECT current_database()")
+        place.server.sql(f"ALTER DATABASE {dbname} SET track_functions = pl")
     is_proxied = "'trips'" in str(CASES.get(name)) or '"proxy"' in TRAPS.get(name, "")
     proxy = is_proxied and request.getfixturevalue("proxy")
     url = f"{jdbc_url(proxy.dsn if proxy else dsn or place[1])}&{mode}"

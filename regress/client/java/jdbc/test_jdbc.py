@@ -76,6 +76,11 @@ def test_transaction_control(play):
     play("transactionControl", "pgjdbc", texts=vectors["texts"] + long)
 
 
+@pytest.mark.parametrize("name, engine", [(orders.COUNTS_CALLS, "sql")])
+def test_an_autocommit_statement_asserts_once(name, play):
+    play(name, "hikari")
+
+
 @pytest.mark.parametrize("engine", ["sql"])
 def test_install(place, database, play):
     database.rows("DROP SCHEMA fence, fence_internal CASCADE")

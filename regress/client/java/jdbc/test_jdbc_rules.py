@@ -16,6 +16,8 @@ NONE_WRITTEN, ROW_COUNTS = "none_of_its_writes", "everyKindOfRowCount"
 RULES = {
     "first assertion": ("AssertedStatement", "part.addAssertionIfDue(trip)", "{}", "autosaveHides"),
     "second assertion": (PART, "transaction.hasSetRole() &&", "", "OlderThanTheBlock"),
+    "needless assertion": (PART, "|| state != State.ASSERTED", "|| true", "ShortPath"),
+    "short path": (PART, "concat(", "concat(left(pg_current_xact_id()::text, 0), ", "ShortPath"),
     "autocommit": (CONNECTION, "alone(control, statement, call)", "call.call()", "statement_is_f"),
     "savepoint": (PART, "isUndoneBy(control) ||", "", "OlderThanTheBlock"),
     "writable again": (PART, "(isReadOnly() &&", "(false &&", "read_only_twice"),
@@ -24,6 +26,7 @@ RULES = {
     "earlier BEGIN": (CONNECTION, "requireNoBegin();", "", "controlAsSql"),
     "implicit commit": (PROXY, "null : hooked.commit(call)", "null : call.call()", "eachWayToEnd"),
     "unwrap": (PROXY, "hooked.unwrap(call)", "call.call()", "unwrapForCopy"),
+    "refcursor": (PROXY, "hooked.fetch(() -> result);", "", "cursorsThatWrite"),
     "fetch size": (CONNECTION, "setFetchSize(statement, 0);", "", "aFetchSize"),
     "refused batch": (PROXY, "SqlErrors.attempt(statement::clearBatch);", "", "everyKindOfS"),
     "stream": (PROXY, "hooked.write(() -> null)", "hooked.pass(() -> null)", "largeObjects"),
@@ -56,6 +59,8 @@ RULES = {
     "rewritten batch": ("RowCounts", "== Statement.SUCCESS_NO_INFO", "> 0", ROW_COUNTS),
     "later result": ("RowCounts", "PgjdbcAdapter.results(statement)", "List.of()", ROW_COUNTS),
     "verb after WITH": ("Control", 'words.indexOf("with") == 0', "false", ROW_COUNTS),
+    "end of WITH": ("Control", '&& !words.get(0).equals("with")', "", ROW_COUNTS),
+    "later statement": ("Control", "at > lastSemicolon &&", "", "undoes_an_earlier_write"),
     "warning": ("Job", "if (isMarked() &&", "if (false &&", "if_one_of_its_writes"),
     "own transaction": (STEP, "(isJobsOwn || job", "(job", "CarriesTheMark"),
     "progress": (PART, "!control.equals(Control.FETCH)", "false", "each_statement_is_progress"),
@@ -70,7 +75,8 @@ RULES = {
 @pytest.mark.parametrize("rule", RULES)
 def test_a_removed_rule_is_noticed(rule, place, request, tmp_path):
     name, intact, broken, part = RULES[rule]
-    [case] = [one for one in (*orders.CASES, *orders.TRAPS, "everyMethod") if part in one]
+    cases = (*orders.CASES, *orders.TRAPS, orders.COUNTS_CALLS, "everyMethod")
+    [case] = [one for one in cases if part in one]
     *java, path, main = orders.command()
     path = f"{mutated(name, intact, broken, tmp_path)}:{path}"
 

@@ -92,13 +92,18 @@ record Control(Kind kind, Object savepoint, int statements, List<Boolean> isChan
   }
 
   private static Control ofWords(List<String> words) {
+    if (CHANGING_VERBS.contains(words.get(0))) {
+      return CHANGE;
+    } else if (words.get(0).equals("select")) {
+      return STATEMENT; // The most common verb would otherwise try every pattern.
+    }
     String start = String.join(" ", words) + " ";
     for (Kind kind : Kind.values()) {
       if (kind.start.matcher(start).lookingAt()) {
         return switch (kind) {
           case SAVEPOINT, RELEASE, ROLLBACK_TO ->
               new Control(kind, words.get(words.size() - 1).replaceAll("\"(\"?)", "$1"));
-          case STATEMENT -> CHANGING_VERBS.contains(words.get(0)) ? CHANGE : STATEMENT;
+          case STATEMENT -> STATEMENT;
           default -> new Control(kind, "");
         };
       }
@@ -130,7 +135,9 @@ record Control(Kind kind, Object savepoint, int statements, List<Boolean> isChan
     int depth = 0; // This counts the open parentheses.
     // The END of a function's BEGIN ATOMIC commits nothing.
     boolean inBody = false;
-    for (int at = 0; tokens.find(at); ) {
+    int lastSemicolon = text.lastIndexOf(';');
+    // The rest of the last statement cannot change the result, so it is not read.
+    for (int at = 0; !(at > lastSemicolon && isDecided(words)) && tokens.find(at); ) {
       String token = tokens.group();
       at = token.equals("/*") ? endOfComment(text, tokens.end()) : tokens.end();
       if (token.equals("/*") || token.startsWith("--")) {
@@ -157,6 +164,10 @@ record Control(Kind kind, Object savepoint, int statements, List<Boolean> isChan
     statements.add(words);
     statements.removeIf(List::isEmpty);
     return statements;
+  }
+
+  private static boolean isDecided(List<String> words) {
+    return words.size() == DECIDING_WORDS && !words.get(0).equals("with");
   }
 
   /** Takes the word after a closing parenthesis. Within a WITH clause, that is AS or a comma. */

@@ -82,6 +82,7 @@ final class HookedConnection {
     connection.setAutoCommit(false);
     try {
       setFetchSize(statement, 0);
+      transaction = new OpenTransaction(connection, true);
       Object result = AssertedStatement.execute(join(), control, statement, call);
       commitAsserted();
       return result;
@@ -295,7 +296,7 @@ final class HookedConnection {
   private OpenTransaction join() throws SQLException {
     OpenTransaction open = transaction;
     if (open == null) {
-      transaction = open = new OpenTransaction(connection);
+      transaction = open = new OpenTransaction(connection, false);
     }
     for (CurrentBlock block : CurrentBlock.all()) {
       open.join(block);

@@ -25,10 +25,12 @@ final class HookedTransaction implements OpenStep {
   // The server says which transaction is read-only, because the driver's flag can be wrong.
   static final String IF_WRITABLE =
       " WHERE pg_catalog.current_setting('transaction_read_only') = 'off'";
+  // The ID comes last, because the SQL edition has a short path for a transaction without one. It
+  // shares a column with the empty result, because prepareThreshold=-1 can lose a second column.
   private static final String ASSERT =
-      "SELECT pg_catalog.pg_current_xact_id()::text, fence.fence_assert("
+      "SELECT pg_catalog.concat(fence.fence_assert("
           + Lease.ARGUMENTS
-          + ")"
+          + "), pg_catalog.pg_current_xact_id())"
           + IF_WRITABLE;
 
   final Hold hold;
@@ -75,7 +77,7 @@ final class HookedTransaction implements OpenStep {
             laterSavepoints.clear();
             hold.lease.progress();
           });
-      if (step.isPresent()) {
+      if (step.isPresent() && !transaction.isForOneStatement) {
         role.addQuestion(trip);
       }
     }
@@ -87,7 +89,10 @@ final class HookedTransaction implements OpenStep {
       // That role may not be allowed to call Fence. The server still checks the first assertion.
       step.ifPresent(one -> role.addAround(trip, one::addToCommit));
     } else {
-      trip.add(ASSERT, hold.lease::bind, id -> {});
+      // In the hook's own transaction, no savepoint of the application precedes the assertion.
+      if (!transaction.isForOneStatement || state != State.ASSERTED) {
+        trip.add(ASSERT, hold.lease::bind, id -> {});
+      }
       step.ifPresent(one -> one.addToCommit(trip));
     }
   }

@@ -55,9 +55,20 @@ final class JdbcProxy implements InvocationHandler {
           NClob.class,
           Clob.class);
 
+  /** Those of WRAPPED that a class implements. Testing each value costs more than reading it. */
+  private static final ClassValue<List<Class<?>>> WRAPPED_AS =
+      new ClassValue<>() {
+        @Override
+        protected List<Class<?>> computeValue(Class<?> actual) {
+          return WRAPPED.stream().filter(one -> one.isAssignableFrom(actual)).toList();
+        }
+      };
+
   private static final Object[] NONE = {};
 
   private final Object target;
+  // Comparing this class costs less than instanceof with an interface.
+  private final Class<?> type;
   private final Object proxy;
   private final @Nullable JdbcProxy parent;
   private final @Nullable HookedConnection hooked; // A data source has none.
@@ -67,10 +78,11 @@ final class JdbcProxy implements InvocationHandler {
   private JdbcProxy(
       Object target, @Nullable JdbcProxy parent, String preparedSql, Class<?>... types) {
     this.target = target;
+    type = types[0];
     this.parent = parent;
     this.preparedSql = preparedSql;
     HookedConnection inherited = parent == null ? null : parent.hooked;
-    hooked = target instanceof Connection connection ? new HookedConnection(connection) : inherited;
+    hooked = type == Connection.class ? new HookedConnection((Connection) target) : inherited;
     proxy = Proxy.newProxyInstance(JdbcProxy.class.getClassLoader(), types, this);
   }
 
@@ -87,6 +99,26 @@ final class JdbcProxy implements InvocationHandler {
   public @Nullable Object invoke(Object self, Method method, Object @Nullable [] given)
       throws SQLException {
     Object[] arguments = given == null ? NONE : given;
+    // Most calls read a value. This method is short, so that the JVM can inline it for them.
+    return type == ResultSet.class && method.getName().startsWith("get")
+        ? getValue(requireNonNull(hooked), method, arguments)
+        : dispatch(self, method, arguments);
+  }
+
+  private @Nullable Object getValue(HookedConnection hooked, Method method, Object[] arguments)
+      throws SQLException {
+    Object result = hooked.pass(() -> call(method, arguments));
+    if (!needsWrapper(result, method)) {
+      return result;
+    }
+    if (result instanceof ResultSet) {
+      hooked.fetch(() -> result); // Only this shows that getObject has run a refcursor's query.
+    }
+    return wrap(requireNonNull(result), method.getReturnType(), "");
+  }
+
+  private @Nullable Object dispatch(Object self, Method method, Object[] arguments)
+      throws SQLException {
     String name = method.getName();
     if (name.equals("equals")) {
       return self == arguments[0];
@@ -103,10 +135,18 @@ final class JdbcProxy implements InvocationHandler {
     if (result instanceof OutputStream stream && target instanceof Blob) {
       return new LargeObjectStream(stream, requireNonNull(hooked));
     }
+    if (!needsWrapper(result, method)) {
+      return result;
+    }
+    String sql = name.startsWith("prepare") ? (String) arguments[0] : "";
+    return wrap(requireNonNull(result), method.getReturnType(), sql);
+  }
+
+  private static boolean needsWrapper(@Nullable Object result, Method method) {
     Class<?> declared = method.getReturnType();
-    return result != null && (declared.isInterface() || declared == Object.class)
-        ? wrap(result, declared, name.startsWith("prepare") ? (String) arguments[0] : "")
-        : result;
+    return result != null
+        && (declared == Object.class || declared.isInterface())
+        && !WRAPPED_AS.get(result.getClass()).isEmpty();
   }
 
   private static @Nullable Object connect(String name, Call call) throws SQLException {
@@ -122,12 +162,12 @@ final class JdbcProxy implements InvocationHandler {
 
   private @Nullable Object route(
       HookedConnection hooked, String name, Object[] arguments, Call call) throws SQLException {
-    if (target instanceof ResultSet rows) {
-      return onRows(hooked, rows, name, call);
-    } else if (target instanceof Statement statement) {
-      return onStatement(hooked, statement, name, arguments, call);
-    } else if (target instanceof Connection) {
+    if (type == ResultSet.class) {
+      return onRows(hooked, (ResultSet) target, name, call);
+    } else if (type == Connection.class) {
       return onConnection(hooked, name, arguments, call);
+    } else if (Statement.class.isAssignableFrom(type)) {
+      return onStatement(hooked, (Statement) target, name, arguments, call);
     }
     boolean writes = isLargeObject(target) && (name.startsWith("set") || name.equals("truncate"));
     return writes ? hooked.write(call) : hooked.pass(call);
@@ -189,17 +229,14 @@ final class JdbcProxy implements InvocationHandler {
           hooked.execute(() -> Control.STATEMENT, null, call);
       case "next", "isLast" ->
           !rows.isClosed() && rows.getFetchSize() > 0 ? hooked.fetch(call) : hooked.pass(call);
-      default -> {
-        // Only its result shows that getObject has run the query of a refcursor.
-        Object result = hooked.pass(call);
-        yield result instanceof ResultSet ? hooked.fetch(() -> result) : result;
-      }
+      default -> hooked.pass(call);
     };
   }
 
-  private @Nullable Object unwrap(boolean wantsObject, Object type, Call call) throws SQLException {
+  private @Nullable Object unwrap(boolean wantsObject, Object wanted, Call call)
+      throws SQLException {
     Object own = hooked == null ? proxy : hooked;
-    if (type == HookedConnection.class || (hooked == null && type == DataSource.class)) {
+    if (wanted == HookedConnection.class || (hooked == null && wanted == DataSource.class)) {
       if (!wantsObject) {
         return true;
       }
@@ -211,16 +248,17 @@ final class JdbcProxy implements InvocationHandler {
   }
 
   private Object wrap(Object result, Class<?> declared, String sql) {
+    List<Class<?>> types = WRAPPED_AS.get(result.getClass());
     for (JdbcProxy handler = this; handler != null; handler = handler.parent) {
       // Some of a pool's objects lead to the driver's connection instead of the pool's.
       if (handler.target == result
-          || (result instanceof Connection && handler.target instanceof Connection)) {
+          || (types.contains(Connection.class) && handler.type == Connection.class)) {
         return handler.proxy;
       }
     }
-    for (Class<?> type : WRAPPED) {
-      if (type.isInstance(result) && declared.isAssignableFrom(type)) {
-        return new JdbcProxy(result, this, sql, type).proxy;
+    for (Class<?> one : types) {
+      if (declared.isAssignableFrom(one)) {
+        return new JdbcProxy(result, this, sql, one).proxy;
       }
     }
     return result;

@@ -25,6 +25,10 @@ final class OpenTransaction {
   static final long PAUSE = 200 * Timing.MILLISECOND;
 
   final Connection connection;
+
+  /** Whether the hook has begun it for an autocommit statement. It has no savepoint or SET ROLE. */
+  final boolean isForOneStatement;
+
   final List<HookedTransaction> parts = new CopyOnWriteArrayList<>();
   private @Nullable String id;
   private boolean hasSetRole;
@@ -35,8 +39,9 @@ final class OpenTransaction {
   // This lock keeps an abort away from the connection's next transaction.
   private final ReentrantLock ending = new ReentrantLock();
 
-  OpenTransaction(Connection connection) {
+  OpenTransaction(Connection connection, boolean isForOneStatement) {
     this.connection = connection;
+    this.isForOneStatement = isForOneStatement;
   }
 
   /** Lets a block's owner take part until the transaction ends. */
