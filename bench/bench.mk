@@ -6,7 +6,7 @@ BENCH := $(BUILD)/bench
 bench: SCALE := full
 bench-quick: SCALE := quick
 bench:  ## compare Fence with plain SQL; PARTS="append batch" selects parts
-bench-quick:  ## measure only what has a performance target
+bench-quick:  ## measure only the performance targets
 bench bench-quick:
 	@scripts/deps bench
 	@$(MAKE) --no-print-directory -s -j$(JOBS) sqlite pg sql-edition $(CLIENT)/fence clients node-modules node-pg $(addprefix $(BENCH)/,load held_lock trips cycles sqlite sqlite_protected)

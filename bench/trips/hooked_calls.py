@@ -19,11 +19,13 @@ Insert = Callable[[bool], None]  # is told whether to use a transaction
 
 
 def with_django(url: str, opened: ExitStack) -> Insert:
+    import django
     from django.conf import settings
     from django.db import connection, transaction
     address = conninfo_to_dict(url)
     settings.configure(DATABASES={"default": {
         "ENGINE": "django.db.backends.postgresql", "NAME": address["dbname"], "OPTIONS": address}})
+    django.setup()
     fencedb.follow_owner(connection)
 
     def insert(atomic: bool) -> None:

@@ -47,7 +47,8 @@ def test_the_round_trips_of_transactions(place, database, engine, client):
 
 @pytest.mark.newest
 @pytest.mark.parametrize("framework, engine", [
-    *((name, "postgresql") for name in (*trips.FRAMEWORKS, "node")), ("node", "sql")])
+    *((name, "postgresql") for name in (*trips.FRAMEWORKS, "node")), ("django", "sql"),
+    ("node", "sql")])
 def test_the_round_trips_with_the_hook_are_those_of_the_manual(place, database, framework):
     database.rows(trips.TABLE)
     page = (variant.TOP / "docs/performance.md").read_text(encoding="utf-8")
@@ -55,8 +56,8 @@ def test_the_round_trips_with_the_hook_are_those_of_the_manual(place, database, 
     found = trips.count(trips.hooked_programs(variant.built(""))[framework], place[1],
                         trips.HOOKED_CALLS)
 
-    column = 2 if framework == "node" else 1
-    assert found == {call: int(re.search(rf"\| {text} \| (\d+) \| (\d+) \|", page)[column])
+    column = {"django": 1, "sqlalchemy": 1, "psycopg_pool": 2, "node": 2, "asyncpg": 3}[framework]
+    assert found == {call: int(re.search(rf"\| {text}" + r" \| (\d+)" * 3, page)[column])
                      for call, text in trips.HOOKED_CALLS.items()}
 
 

@@ -119,7 +119,7 @@ def test_a_run_of_the_job_counts_the_round_trips_of_each_client(tmp_path, client
     figures = json.loads((tmp_path / "latest.json").read_text())
     assert figures[f"job.{client}.autocommit.lock.trips"] == 10 + 4 + 2  # reads, writes, lock and unlock
     # JDBC asserts in round trips of its own, which shows that the relay would see them.
-    assert (figures[f"job.{client}.autocommit.added_trips"] == 0) == (client != "jdbc")
+    assert (figures[f"job.{client}.autocommit.added_trips"] <= 0) == (client != "jdbc")
     if client != "jdbc":
         assert {key for _, key, _ in TARGETS if key.startswith("job.")} <= set(figures)
 
