@@ -91,6 +91,13 @@ def test_a_parameter_that_psycopg_rejects_is_no_failed_write(pool, stage, sessio
 
 
 @ON_POSTGRESQL
+def test_a_missing_parameter_has_its_usual_error(pool, session):
+    with session.acquire("app", "a"), pool.connection() as db:
+        with pytest.raises(psycopg.errors.UndefinedParameter):
+            db.execute("SELECT $1")
+
+
+@ON_POSTGRESQL
 def test_the_servers_idle_timeout_still_fires(pool, stage, session):
     with session.acquire("app", "a"), pool.connection() as db:
         with pytest.raises(psycopg.Error), db.transaction():

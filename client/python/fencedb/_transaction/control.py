@@ -99,10 +99,12 @@ def controls_in(query: Any, db: Any) -> list[Control]:
 
 
 def is_single_query(query: Any, db: Any) -> bool:
-    """Whether it is one SELECT, INSERT, UPDATE, DELETE or WITH."""
-    if ";" not in (text := text_of(query, db)) and ORDINARY.match(text):
+    """Whether it is one SELECT, INSERT, UPDATE, DELETE or WITH, without a parameter such as $1. If
+    that lacked its value, the extended protocol would report another error than the simple one."""
+    if ";" not in (text := text_of(query, db)) and "$" not in text and ORDINARY.match(text):
         return True
-    return len(statements := statements_in(text)) == 1 and bool(ORDINARY.match(statements[0]))
+    first, *others = statements_in(text) or [""]
+    return not others and bool(ORDINARY.match(first)) and not re.search(r"\$\d", first)
 
 
 def classify(query: Any, db: Any) -> Control:
