@@ -19,7 +19,7 @@ const only = (scopes, work) =>
   hooks.installed || storage.getStore() ? storage.run(scopes, work) : work();
 
 /** For what outlives its caller, and would keep its context. @type {<T>(work: () => T) => T} */
-const outside = (work) => only([], work);
+const outside = (work) => enclosing().length > 0 ? storage.run([], work) : work();
 
 /** For the application's `connect` and logger. @type {<T>(work: () => T) => T} */
 const withoutOwner = (work) => only([UNFENCED], work);
