@@ -8,7 +8,7 @@ HOLDS = {"<=": operator.le, "<": operator.lt, ">=": operator.ge, "=": operator.e
 # The parts that measure them.
 PARTS = ("job", "append", "batch", "locks", "sqlite", "released")
 TARGETS = [
-    ("a job on psycopg 3 or pg: round trips added to its statements", "job.added_trips", "<= 0"),
+    ("a job on psycopg 3 or pg: round trips added to a statement", "job.added_trips", "<= 0"),
     ("… time vs an advisory lock, with 1 ms of delay: extension", "job.extension.ms_ratio", "<= 1.25"),
     ("… SQL edition", "job.sql.ms_ratio", "<= 1.5"),
     ("any hook without an owner, client CPU vs no hook", "job.unowned_ratio", "<= 1.05"),

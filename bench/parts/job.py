@@ -10,7 +10,7 @@ from typing import Any, Callable, Collection, Iterator
 
 import callgrind
 from figure import Figure
-from job_programs import CLIENTS, TABLES, WRITES, Program, line, program
+from job_programs import CLIENTS, TABLES, WRITES, Program, line, program, units
 from parts import trips
 from parts.sql_edition import SqlStage
 from pgserver import Server
@@ -98,11 +98,13 @@ def count_trips(server: Server, programs: Programs, scale: Scale, report: Report
                      for name, one in variants.items()}
             more = {name: whole[name] - one.run(shape, SHORT)["trips"]
                     for name, one in variants.items()}
-            added = max(more[name] for name in EDITIONS) - more["lock"]
+            statements = len(units("autocommit", scale.job_writes - SHORT))
+            # The session's own calls vary by one or two with the time that a job takes.
+            added = round((max(more[name] for name in EDITIONS) - more["lock"]) / statements, 2)
             rows.append([*row(report, client, shape, "trips", whole)[:len(HEADER)],
                          report.note(f"job.{client}.{shape}.added_trips", added)])
     note_worst(report, "added_trips")
-    report.table("A job: round trips", (*HEADER, "added to statements"), rows,
+    report.table("A job: round trips", (*HEADER, "added to a statement"), rows,
                  "The last column leaves out taking and releasing the key.")
 
 
@@ -166,20 +168,22 @@ def time_unowned(server: Server, programs: Programs, scale: Scale, report: Repor
         server.sql(f"ALTER DATABASE {Stage.database} SET synchronous_commit = off")
         url = trips.url_of(dsns["extension"])
         for client, command in programs.items():
-            jobs = {shape: line("bare", shape, scale.job_writes) for shape in SHAPES}
+            # Short rounds tell a few percent apart on a machine whose speed wavers by more.
+            jobs = {shape: (line("bare", shape, WARM_UP), 12 * scale.rounds) for shape in SHAPES}
             if client == "jdbc":
-                jobs["million_values"] = "bare;scan"
+                jobs["million_values"] = "bare;scan", 3 * scale.rounds
             with (trips.started(*command("plain", url)) as plain,
                   trips.started(*command("hooked", url)) as hooked):
                 hooked(line("once", "autocommit", SHORT))  # From now on, Node tracks the owner.
-                for shape, job in jobs.items():
-                    compare_cpu(plain, hooked, job, 2 * scale.rounds if client in COMPILING else 1)
-                    bare, with_hook = compare_cpu(plain, hooked, job, scale.rounds)
+                for shape, (job, rounds) in jobs.items():
+                    compare_cpu(plain, hooked, job, 2 * rounds if client in COMPILING else 1)
+                    bare, with_hook = compare_cpu(plain, hooked, job, rounds)
                     ratio = report.note(f"job.{client}.{shape}.unowned_ratio", with_hook / bare)
                     rows.append([CLIENTS[client][0], shape, bare, with_hook, ratio])
     note_worst(report, "unowned_ratio", CLIENTS)
     report.table("The hook without an owner: ms of the client's CPU",
-                 ("client", "job", "plain", "hooked", "ratio"), rows)
+                 ("client", "job", "plain", "hooked", "ratio"), rows,
+                 f"The job has {WARM_UP} writes here.")
 
 
 MEASURES = {"trips": count_trips, "instructions": count_instructions, "time": time_jobs,
