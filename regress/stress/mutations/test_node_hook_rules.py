@@ -25,7 +25,7 @@ RULES = {
     "wrapper of query": (PIPELINE, "isOriginal(query.method(),", "Boolean(query.method(),",
                          program("faults")),
     "new named statement": (PIPELINE, "if (config.name && ", "if (false && ", program("pipelined")),
-    "query_timeout": (PIPELINE, "if (config.query_timeout || ", "if (", program("driver")),
+    "query_timeout": (PIPELINE, "if (config.query_timeout || ", "if (", program("pipelined")),
     "in doubt": (PIPELINE, "!this.#hasSentCommit || hasStopped", "true", program("pipelined")),
     "Flush before COMMIT": (PIPELINE, "connection.flush();  // or a loss", "//", STANDBY),
     "reply before the cancel": (CALL, "await nextTurn().then(nextTurn);", ";", STANDBY),

@@ -68,7 +68,8 @@ async function round(t, seed, Client) {
     await sleep(random(5)).then(faults[random(faults.length)]);
   }
   await column(admin, `SELECT fence.fence_depose('app', '${owner.key}')`);
-  if (random(2)) await owner.check().catch(ignore);  // the loss then cuts the running statements
+  // With an even seed, the loss cuts the running statements. Otherwise the server refuses them.
+  if (seed % 2 === 0) await owner.check().catch(ignore);
   await until(() => takeOver(owner).catch(ignore));
   const atTakeover = await stored();
   await until(() => owner.signal.aborted).finally(() => owner.check().catch(ignore));
