@@ -284,11 +284,12 @@ class HookedTransaction(FencedTransaction):
             if not await mark(job, self.lease, self.connection.run):
                 raise not_done(job)
         elif job := self._undecided_job():
-            # Only a transaction that has written makes up for one that may have failed.
-            if job.needs_write_after(self._earlier):
+            # Only a transaction that has written makes up for one that may have failed. After a
+            # pipeline's COMMIT, its locks can no longer be asked for.
+            if job.needs_write_after(self._earlier) and self.connection.status() == INTRANS:
                 self._replaces_earlier = await self._may_have_written(self.connection.run)
-            elif Result.FORGIVABLE in job.results_of(self._earlier):
-                self._replaces_earlier = self._has_changed_rows  # Only a warning depends on it.
+            elif job.results_of(self._earlier) - {Result.COMMITTED}:
+                self._replaces_earlier = self._has_changed_rows
 
     async def before_rollback(self, may_ask: bool) -> None:
         await super().before_rollback(may_ask)
