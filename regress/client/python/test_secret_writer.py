@@ -25,7 +25,7 @@ class Tracker:
             yield
         assert self.sdk.capture_exception(raised.value)
 
-    def assert_hides(self, *writers):
+    def assert_hides(self, *writers, control="<secret>"):
         """A message may quote only a part, so this looks for any eight characters."""
         self.sdk.flush()
         text = "\n".join(self.sent)
@@ -33,7 +33,7 @@ class Tracker:
             parts = "|".join(writer[at:at + 8] for at in range(len(writer) - 7))
             assert [text[max(found.start() - 200, 0):found.end()]
                     for found in re.finditer(parts, text)][:3] == []
-        assert "<secret>" in text  # so variables were recorded
+        assert control in text  # so variables were recorded
 
 
 @pytest.fixture(name="tracker")
@@ -142,4 +142,5 @@ async def test_a_hooks_failed_assertion(tracker, place, stage, session, framewor
                 stage.rows("ALTER SCHEMA gone RENAME TO fence")
                 stage.depose("a")
                 await application.execute("SELECT 1")
-    tracker.assert_hides(owner.writer)
+    # psycopg drops the pipeline's frames from its errors, so no recorded variable has the writer.
+    tracker.assert_hides(owner.writer, control=f"\"'{framework}'\"")
