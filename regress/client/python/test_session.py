@@ -201,7 +201,7 @@ def test_the_forms_of_a_duration(place, database, caplog, lease, seconds):
     (lambda session: session.once("n", "k", min_interval=0).__enter__(), ValueError, "positive"),
     (lambda session: session.once("n", "k", min_interval=-1).__enter__(), ValueError, "positive"),
     (lambda session: session.once("n", "k", 1, on_overtaken=1).__enter__(), TypeError, "function"),
-    (lambda session: session.once("n", "k", 1.5).__enter__(), TypeError, "int or a datetime"),
+    (lambda session: session.once("n", "k", 1.5).__enter__(), TypeError, "date, or a datetime"),
     (lambda session: session.once("n", "k", datetime.now()).__enter__(), ValueError, "time zone")])
 def test_wrong_arguments_fail_before_connecting(call, error, cause):
     with pytest.raises(error, match=cause):
