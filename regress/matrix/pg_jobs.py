@@ -33,7 +33,7 @@ class Jobs:
 
     def __init__(self, host, count, restart, user=USER):
         self.host, self.count, self.restart, self.user = host, count, restart, user
-        self.keeper, self.turns, self.statuses = Session(host), None, None
+        self.keeper, self.turns = Session(host), None
 
     def __enter__(self):
         self.host.sql(f"""{ANSWERS_IN_LOG}; CREATE EXTENSION IF NOT EXISTS pg_cron;
@@ -46,18 +46,23 @@ class Jobs:
         return self
 
     def __exit__(self, *_):
-        """Leaves the status of each job in `statuses`."""
-        def all_ended():
-            self.keeper.succeed("SELECT pg_terminate_backend(pid) FROM pg_stat_activity"
-                                " WHERE backend_type = 'pg_cron'")
-            self.statuses = self.host.sql("SELECT status FROM cron.job_run_details",
-                                          "postgres").split()
-            return len(self.statuses) >= self.count and {*self.statuses} <= {"succeeded", "failed"}
         try:
-            wait_until(all_ended)
+            self.wait_for_end("succeeded", "failed")
         finally:
             self.keeper.close()
             self.host.sql("DELETE FROM cron.job", "postgres")
+
+    def wait_for_end(self, *statuses):
+        """Ends the unused workers, and waits until each job has one of these statuses.
+
+        A job that fails can show as succeeded for a moment: the scheduler records that for each
+        notice of a worker that has exited, before it reads the error."""
+        def have_ended():
+            self.keeper.succeed("SELECT pg_terminate_backend(pid) FROM pg_stat_activity"
+                                " WHERE backend_type = 'pg_cron'")
+            found = self.host.sql("SELECT status FROM cron.job_run_details", "postgres").split()
+            return len(found) >= self.count and {*found} <= {*statuses}
+        wait_until(have_ended)
 
     def take_locks(self):
         self.keeper.close()

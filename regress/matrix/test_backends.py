@@ -116,7 +116,7 @@ def cut_short(pair, table, caller, how):
         with Jobs(pair.primary, count, pair.restart) as jobs:
             # It has no COMMIT, so the commit that waits is pg_cron's.
             check(pair, CONTEXTS["loop"], table, cell=cell, caller=jobs)
-        assert set(jobs.statuses) == {"failed"}
+            jobs.wait_for_end("failed")
         # The scheduler logs this when it reads a completion, and shows the job as succeeded.
         assert "COMMAND completed" not in pair.primary.log()[logged:]
     return {name: call for name, call in table.items() if call in waited}

@@ -1,6 +1,7 @@
 """Each query runs on a view and on a plain table with the same rows and primary key. Both must
 return the same rows, and the view must not read many more pages."""
 import pytest
+from pgserver import Server
 from scene import owner
 
 # Loaded as a restore would, with the rows that trims, deletes and puts leave behind when another
@@ -118,6 +119,13 @@ SCANS = [
     "SELECT name FROM fenced_values WHERE namespace = 'a' AND ROW(key, name) > ROW('k999', 'v')",
     "SELECT key FROM oplog_metadata WHERE namespace = 'b' AND key < 'K2' COLLATE words",
 ]
+
+
+@pytest.fixture(name="server", scope="module")
+def without_autovacuum():
+    """Autovacuum would change the statistics, and make a measured query read the catalogs again."""
+    with Server(conf={"autovacuum": "off"}) as server:
+        yield server
 
 
 @pytest.fixture(name="partitions", scope="module", params=[1, 3])
