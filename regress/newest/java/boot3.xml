@@ -13,6 +13,7 @@
 
   <properties>
     <boot.version>3.5.16</boot.version>
+    <datasource-proxy.version>1.11.0</datasource-proxy.version>
     <mybatis.version>3.0.5</mybatis.version>
     <shedlock.version>6.10.0</shedlock.version>
   </properties>

@@ -13,6 +13,7 @@
 
   <properties>
     <boot.version>4.2.1</boot.version>
+    <datasource-proxy.version>1.11.0</datasource-proxy.version>
     <mybatis.version>4.1.0</mybatis.version>
     <shedlock.version>7.12.0</shedlock.version>
   </properties>

@@ -108,6 +108,23 @@ def test_one_annotation_is_enough_without_aspectj_jpa_or_shedlock(boot):
     assert "refused with ZF003, and stored [before]" in output
 
 
+@pytest.mark.long
+def test_memory_stays_flat_beside_a_library_that_wraps_the_driver():
+    def keep(jar):
+        return BARE.match(jar) or jar.startswith("datasource-proxy")
+    with database("sql") as options:
+        # Without this flag, a full collection may leave dead objects in place.
+        output = succeed(*command("shop.Memory", "boot4", [*options, "-XX:MarkSweepDeadRatio=0"],
+                                  keep))
+    print(output)
+    for name in "unowned", "owned":
+        early, late = (map(int, line.split())
+                       for line in re.findall(rf"measured {name} \d+ (.*)", output))
+        heap, classes, queries = (after - before for before, after in zip(early, late))
+        assert queries >= 4 * 8000  # Both wrappers have seen both statements of each request.
+        assert heap < 16 * 9000 and classes < 90  # No object is smaller than 16 bytes.
+
+
 def test_the_metadata_has_every_property_with_its_default():
     main = CLIENT / "spring-boot/src/main"
     source = (main / "java/fencedb/spring/FenceProperties.java").read_text()

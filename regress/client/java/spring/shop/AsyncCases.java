@@ -78,6 +78,23 @@ final class AsyncCases extends Cases {
   }
 
   @Case
+  void aJobIsDoneWithoutTheAsyncWorkThatItDoesNotAwait() {
+    var ended = new AtomicBoolean();
+    var call = new AtomicReference<CompletableFuture<String>>();
+    Runnable late =
+        () -> {
+          waitUntil(ended::get);
+          save("late");
+        };
+    billing.job("unawaited", () -> call.set(mailer.post(late)));
+    ended.set(true);
+    assertCausedByRefusal(call.get()::join);
+    waitForRelease();
+    billing.job("unawaited", () -> save("again"));
+    assertThat(Admin.stored()).isEmpty();
+  }
+
+  @Case
   void anAsyncMethodTakesItsKeyOnItsOwnThread() {
     assertThat(mailer.sendAsOwner(() -> save("first")).join()).isEqualTo("sent");
     waitForRelease();

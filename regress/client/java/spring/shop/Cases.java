@@ -45,7 +45,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 import org.springframework.transaction.support.TransactionTemplate;
 
 /**
- * Runs every case, or only the one in the property `only`, and writes its outcome to a file of its
+ * Runs every case, or those that match the property `only`, and writes its outcome to a file of its
  * name. Also has what cases share.
  */
 abstract class Cases {
@@ -74,6 +74,7 @@ abstract class Cases {
               new AsyncCases(),
               new ShedLockCases(),
               new CheckCases(),
+              new NeighbourCases(),
               new SetupCases())) {
         Method[] methods = cases.getClass().getDeclaredMethods();
         Arrays.sort(methods, Comparator.comparing(Method::getName));
@@ -96,7 +97,7 @@ abstract class Cases {
   }
 
   private static boolean isChosen(String name) {
-    return System.getProperty("only", name).equals(name);
+    return name.matches(System.getProperty("only", ".*"));
   }
 
   /** On a thread of its own, so that a failed case leaves no owner current for the next. */

@@ -20,6 +20,7 @@ import org.springframework.aop.framework.ProxyFactory;
 import org.springframework.beans.PropertyAccessorFactory;
 import org.springframework.boot.jdbc.DataSourceUnwrapper;
 import org.springframework.context.ApplicationContext;
+import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
@@ -78,7 +79,6 @@ final class SetupCases extends Cases {
   @Case
   void oneOfSeveralDataSourcesMustBeNamed() throws SQLException {
     String message = "fence.data-source must name one of the beans [source1, source2]";
-    assertStartFails("needs a DataSource");
     assertStartFails(message, pool(), pool());
     assertStartFails(message, pool(), pool(), OwnFence.class, "fence.data-source=typo");
     DataSource other = unpooled();
@@ -218,7 +218,11 @@ final class SetupCases extends Cases {
 
   @Case
   void closingTheContextLetsAJobCommit() {
-    var context = start(OwnFence.class, pool());
+    assertClosingLetsAJobCommit(start(OwnFence.class, pool()));
+  }
+
+  void assertClosingLetsAJobCommit(ConfigurableApplicationContext context) {
+    String key = "closing " + context.getId();
     // Spring may destroy any bean that the job needs before Fence. Here it is the pool.
     context.getBeanFactory().registerDependentBean("own", "source1");
     Consumer<String> insert = inserter(context.getBean(DataSource.class));
@@ -226,7 +230,7 @@ final class SetupCases extends Cases {
     bean.job("done", () -> {});
     var closed = new CompletableFuture<Boolean>();
     bean.job(
-        "closing",
+        key,
         () -> {
           new Thread(
                   () -> {
@@ -242,7 +246,7 @@ final class SetupCases extends Cases {
         });
     assertThat(closed).succeedsWithin(Duration.ofMinutes(1));
     waitForRelease();
-    billing.job("closing", () -> save("again"));
+    billing.job(key, () -> save("again"));
     assertThat(Admin.stored()).containsExactly("first");
   }
 }

@@ -86,6 +86,10 @@ final class Dialer {
     Connection connection = null;
     try {
       connection = Objects.requireNonNull(connector.connect(), "the connector has returned null");
+      requirePostgreSql(
+          connection,
+          "in Spring Boot, spring.autoconfigure.exclude=fencedb.spring.FenceAutoConfiguration runs"
+              + " the application with nothing fenced");
       connection.setAutoCommit(true);
       Matcher hosts = HOSTS.matcher(String.valueOf(connection.getMetaData().getURL()));
       host = hosts.find() ? " at " + Text.escaped(hosts.group(1)) : "";
@@ -97,6 +101,17 @@ final class Dialer {
       close(connection);
     } finally {
       hanging.decrementAndGet();
+    }
+  }
+
+  /** Another database would only report a syntax error in Fence's SQL. */
+  static void requirePostgreSql(Connection connection, String remedy) throws SQLException {
+    String product = String.valueOf(connection.getMetaData().getDatabaseProductName());
+    // EDB's fork of the driver gives its PostgreSQL the second name.
+    if (!product.contains("PostgreSQL") && !product.equals("EnterpriseDB")) {
+      throw new SQLException(
+          "Fence needs PostgreSQL, but the database is " + Text.escaped(product) + "; " + remedy,
+          "0A000");
     }
   }
 

@@ -15,6 +15,7 @@ final class Installer {
   private Installer() {}
 
   static void install(Connection connection) throws SQLException {
+    Dialer.requirePostgreSql(connection, "run this migration only on PostgreSQL");
     try (InputStream script = Installer.class.getResourceAsStream("fence.sql");
         Statement statement = connection.createStatement()) {
       requireNonNull(

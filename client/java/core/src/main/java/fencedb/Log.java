@@ -19,7 +19,12 @@ final class Log {
   }
 
   void event(Level level, String event, String message, @Nullable Throwable error) {
-    LOGGER.log(level, event + ": " + label + " " + message, error);
+    String line = event + ": " + label + " " + message;
+    try {
+      LOGGER.log(level, line, error);
+    } catch (Throwable e) { // A handler's error must not end the work that logs.
+      System.err.println(line + " (the logger has failed: " + Text.escaped(e.toString()) + ")");
+    }
   }
 
   void info(String event, String message) {

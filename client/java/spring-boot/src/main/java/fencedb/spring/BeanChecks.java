@@ -1,7 +1,6 @@
 package fencedb.spring;
 
 import java.io.IOException;
-import java.lang.System.Logger.Level;
 import java.lang.reflect.Method;
 import java.util.Map;
 import java.util.Set;
@@ -83,13 +82,10 @@ final class BeanChecks
       SelfCalls.check(type);
     } catch (IOException | IllegalArgumentException | LinkageError e) {
       // Spring does not promise to keep its copy of ASM, which may also be too old for the class.
-      System.getLogger("fencedb")
-          .log(
-              Level.WARNING,
-              "cannot check that {0} calls no @Fenced method on this, which would run unfenced:"
-                  + " {1}",
-              type.getName(),
-              e);
+      Log.warn(
+          "cannot check that {0} calls no @Fenced method on this, which would run unfenced:"
+              + " {1}",
+          type.getName(), e);
     }
   }
 }

@@ -15,6 +15,7 @@ import org.jspecify.annotations.Nullable;
 import org.springframework.aop.framework.ProxyFactory;
 import org.springframework.aop.scope.ScopedProxyUtils;
 import org.springframework.aop.support.AopUtils;
+import org.springframework.beans.factory.BeanFactoryUtils;
 import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
@@ -59,7 +60,14 @@ final class DataSourceHook
   /** Checks the choice even if the application has its own Fence bean. */
   @Override
   public void afterSingletonsInstantiated() {
-    var unused = dataSource();
+    if (hasDataSource()) {
+      var unused = dataSource();
+    }
+  }
+
+  /** A parent's DataSource counts, because the application could write to it unfenced. */
+  boolean hasDataSource() {
+    return BeanFactoryUtils.beanNamesForTypeIncludingAncestors(beans, DataSource.class).length > 0;
   }
 
   DataSource dataSource() {

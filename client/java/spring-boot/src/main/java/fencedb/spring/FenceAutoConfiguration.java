@@ -1,6 +1,7 @@
 package fencedb.spring;
 
 import fencedb.Fence;
+import fencedb.Leader;
 import javax.sql.DataSource;
 import org.springframework.aop.config.AopConfigUtils;
 import org.springframework.beans.factory.ListableBeanFactory;
@@ -8,6 +9,7 @@ import org.springframework.beans.factory.config.BeanDefinition;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.beans.factory.support.BeanDefinitionRegistry;
 import org.springframework.beans.factory.support.BeanDefinitionRegistryPostProcessor;
+import org.springframework.boot.LazyInitializationExcludeFilter;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
@@ -22,6 +24,7 @@ import org.springframework.context.annotation.ImportBeanDefinitionRegistrar;
 import org.springframework.context.annotation.Role;
 import org.springframework.core.env.Environment;
 import org.springframework.core.type.AnnotationMetadata;
+import org.springframework.jdbc.datasource.embedded.EmbeddedDatabase;
 import org.springframework.util.ClassUtils;
 
 /**
@@ -44,6 +47,16 @@ public final class FenceAutoConfiguration {
   @ConditionalOnMissingBean
   @DependsOnDatabaseInitialization
   Fence fence(DataSourceHook hook, Environment environment) {
+    var properties = FenceProperties.of(environment);
+    return new Fence(
+        connector(hook), Durations.parse("fence.lease", properties.lease()), properties.label());
+  }
+
+  /** A test's context may have no database, or an embedded one. Only taking a key fails there. */
+  private Fence.Connector connector(DataSourceHook hook) {
+    if (!hook.hasDataSource() || hook.dataSource() instanceof EmbeddedDatabase) {
+      return () -> hook.dataSource().getConnection();
+    }
     DataSource source = hook.dataSource();
     Fence.Connector connector =
         ClassUtils.isPresent(HIKARI, getClass().getClassLoader())
@@ -55,9 +68,13 @@ public final class FenceAutoConfiguration {
               + " new Fence(() -> DriverManager.getConnection(url)); or, "
               + DataSourceHook.ROUTING);
     }
-    var properties = FenceProperties.of(environment);
-    return new Fence(
-        connector, Durations.parse("fence.lease", properties.lease()), properties.label());
+    return connector;
+  }
+
+  /** Nothing may ever ask for a leader's bean, which starts to campaign when it is created. */
+  @Bean
+  static LazyInitializationExcludeFilter fenceEagerLeaders() {
+    return LazyInitializationExcludeFilter.forBeanTypes(Leader.class);
   }
 
   @Bean

@@ -1,6 +1,5 @@
 package fencedb.spring;
 
-import java.lang.System.Logger.Level;
 import org.jspecify.annotations.Nullable;
 import org.springframework.boot.context.properties.bind.BindException;
 import org.springframework.boot.context.properties.bind.BindHandler;
@@ -36,11 +35,9 @@ record FenceProperties(
       if (!(e.getCause() instanceof UnboundConfigurationPropertiesException unknown)) {
         throw e;
       }
-      System.getLogger("fencedb")
-          .log(
-              Level.WARNING,
-              "ignoring the unknown properties {0}; check their spelling",
-              unknown.getUnboundProperties().stream().map(ConfigurationProperty::getName).toList());
+      Log.warn(
+          "ignoring the unknown properties {0}; check their spelling",
+          unknown.getUnboundProperties().stream().map(ConfigurationProperty::getName).toList());
     }
   }
 }

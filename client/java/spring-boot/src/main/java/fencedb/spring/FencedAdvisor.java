@@ -32,7 +32,13 @@ final class FencedAdvisor implements PointcutAdvisor, MethodInterceptor, Ordered
     this.beans = beans;
     this.environment = environment;
     // Advisors are created before the post-processors that the DataSource needs.
-    fence = SingletonSupplier.of(() -> beans.getBean(Fence.class));
+    fence = SingletonSupplier.of(() -> findFence(beans));
+  }
+
+  /** Without a DataSource, an application's own Fence bean would take keys that fence nothing. */
+  private static Fence findFence(ListableBeanFactory beans) {
+    var unused = beans.getBean(DataSourceHook.class).dataSource();
+    return beans.getBean(Fence.class);
   }
 
   @Override

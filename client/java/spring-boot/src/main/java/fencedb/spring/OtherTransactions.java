@@ -1,7 +1,6 @@
 package fencedb.spring;
 
 import fencedb.Fence;
-import java.lang.System.Logger.Level;
 import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.Set;
@@ -44,15 +43,13 @@ final class OtherTransactions implements TransactionExecutionListener {
   public void beforeCommit(TransactionExecution transaction) {
     String name = transaction.getTransactionName();
     if (Fence.current().isPresent() && !transaction.isReadOnly() && escapes() && warned.add(name)) {
-      System.getLogger("fencedb")
-          .log(
-              Level.WARNING,
-              "{0} is not fenced for the {1}, because it is on {2} and Fence follows {3}; check"
-                  + " fence.data-source, or run it in Fence.unfenced",
-              name.isEmpty() ? "a transaction" : "the transaction of " + name,
-              Fence.current().orElseThrow(),
-              hook.nameOf(source).orElse("a pool that is no bean"),
-              hook.name());
+      Log.warn(
+          "{0} is not fenced for the {1}, because it is on {2} and Fence follows {3}; check"
+              + " fence.data-source, or run it in Fence.unfenced",
+          name.isEmpty() ? "a transaction" : "the transaction of " + name,
+          Fence.current().orElseThrow(),
+          hook.nameOf(source).orElse("a pool that is no bean"),
+          hook.name());
     }
   }
 

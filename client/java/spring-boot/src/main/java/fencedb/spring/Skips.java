@@ -7,8 +7,6 @@ import java.lang.System.Logger.Level;
  * Logs the runs that are skipped because their key is busy. The core logs those that are not due.
  */
 final class Skips {
-  private static final System.Logger LOG = System.getLogger("fencedb");
-
   private Skips() {}
 
   /** The skip is a warning if no other replica can be doing the work. */
@@ -20,6 +18,6 @@ final class Skips {
   }
 
   static void log(Level level, Object key, String reason) {
-    LOG.log(level, "skipped a run of {0}, because {1}", key, reason);
+    Log.log(level, "skipped a run of {0}, because {1}", key, reason);
   }
 }

@@ -3,7 +3,6 @@ package fencedb.spring;
 import fencedb.Fence;
 import fencedb.Key;
 import fencedb.Owner;
-import java.lang.System.Logger.Level;
 import java.lang.reflect.AnnotatedElement;
 import java.lang.reflect.Method;
 import java.util.List;
@@ -23,7 +22,6 @@ import org.springframework.util.ClassUtils;
  * copies again, so the method would overwrite what the previous owner has stored since.
  */
 final class StaleEntities {
-  private static final System.Logger LOG = System.getLogger("fencedb");
   private static final boolean HAS_HIBERNATE =
       Stream.of("org.hibernate.Session", "org.springframework.orm.jpa.EntityManagerHolder")
           .allMatch(name -> ClassUtils.isPresent(name, StaleEntities.class.getClassLoader()));
@@ -54,13 +52,11 @@ final class StaleEntities {
   }
 
   private void warn(String obstacle) {
-    LOG.log(
-        Level.WARNING,
+    Log.warn(
         "{0} took its key after its caller had loaded entities, which may be stale, so updates can"
             + " be lost; they were not refreshed because {1}; read after taking the key, or use"
             + " @Version",
-        ClassUtils.getQualifiedMethodName(method),
-        obstacle);
+        ClassUtils.getQualifiedMethodName(method), obstacle);
   }
 
   /** An argument may be detached, or changed by a form, and no refresh corrects either. */
@@ -72,12 +68,10 @@ final class StaleEntities {
           .filter(type -> !isVersioned(type))
           .forEach(
               type ->
-                  LOG.log(
-                      Level.WARNING,
+                  Log.warn(
                       "{0} takes the entity {1}, so it can write back values from before its key;"
                           + " pass its ID and load it in the method, or use @Version",
-                      ClassUtils.getQualifiedMethodName(method),
-                      type.getName()));
+                      ClassUtils.getQualifiedMethodName(method), type.getName()));
     }
   }
 
