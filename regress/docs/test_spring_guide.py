@@ -31,7 +31,9 @@ IMPORTS = {
               "org.springframework.context.annotation.*"],
     "Nightly": ["java.sql.*", "java.time.*", "javax.sql.*", "org.postgresql.ds.*"],
     "OrdersTest": ["static org.junit.jupiter.api.Assertions.*", "static org.mockito.Mockito.*",
+                   "static org.springframework.test.context.jdbc.SqlConfig.TransactionMode.*",
                    "java.util.concurrent.*", "org.junit.jupiter.api.*",
+                   "org.springframework.test.context.jdbc.*",
                    "org.springframework.beans.factory.annotation.*",
                    "org.springframework.boot.test.context.*", "org.springframework.jdbc.core.*",
                    "org.springframework.test.context.bean.override.mockito.*"]}
@@ -44,6 +46,20 @@ def edit(path, pattern, replacement):
     text, count = re.subn(pattern, replacement, path.read_text())
     assert count, pattern
     path.write_text(text)
+
+
+def follow_prose(main, tests):
+    """Makes the changes that the guide describes in sentences."""
+    guide = (variant.TOP / "docs/guide/spring.md").read_text()
+    profile = re.search(r"`@(Profile.*?)`", guide)[1]
+    for name in "Relay", "Locks":
+        edit(main / f"shop/{name}.java", "(?=@Configuration)",
+             f"@org.springframework.context.annotation.{profile} ")
+    old, new = re.search(r"Move them from `(\S+)` to `(\S+)`", guide).groups()
+    edit((main / old).rename(main / new) / "V2__Fence.java", old, new.replace("/", "."))
+    edit(tests / "BillingTest.java", "(?=@SpringBootTest)", re.search(r"(?m)^@Sql.*\n", guide)[0])
+    edit(tests / "BillingTest.java", "package shop;",
+         r"\g<0>" + "".join(f"import {one};" for one in IMPORTS["OrdersTest"]))
 
 
 def follow_guide(shop):
@@ -62,7 +78,12 @@ def follow_guide(shop):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text((package and f"package {package};\n") + imports + block)
     # The application does not start if the liveness check names an indicator that it lacks.
-    (shop / "src/main/resources/application.properties").write_text(*blocks("spring", "properties"))
+    for block in blocks("spring", "properties"):
+        path = shop / block.split()[1]
+        path.parent.mkdir(parents=True, exist_ok=True)
+        with path.open("a") as file:
+            file.write(block)
+    follow_prose(main, shop / "src/test/java/shop")
     # The printed schedule and tick remain the defaults.
     edit(main / "shop/Billing.java", r'(cron|tick) = "(.*?)"', r'\1 = "${\1:\2}"')
 
@@ -76,7 +97,7 @@ def url_of(server, database):
 def server_with_tcp():
     with SqlServer(tcp_port=free_port()) as server:
         server.set_password(INSTALLER)
-        server.create_database("unit_test", install=False)
+        server.sql(f"ALTER ROLE {INSTALLER} CREATEDB")
         yield server
 
 
@@ -91,11 +112,15 @@ def built_application(provider):
             shutil.copy(variant.TOP / name, fence)
         follow_guide(shutil.copytree(PROJECTS / "spring", shop))
         shutil.rmtree(repository / "fencedb", ignore_errors=True)
-        for folder, command in (fence, *blocks("spring", "sh")), (shop, "mvn package"):
-            succeed("env", "-C", folder, "sh", "-c", f'{command.strip()} "$@"', "sh", "-B", "-ntp",
+        install, test_in_parallel = blocks("spring", "sh")
+        login = {"PGHOST": LOOPBACK, "PGPORT": str(provider.port),
+                 "PGUSER": INSTALLER, "SPRING_DATASOURCE_USERNAME": INSTALLER,
+                 "PGPASSWORD": provider.password, "SPRING_DATASOURCE_PASSWORD": provider.password}
+        for folder, command in ((fence, install), (shop, test_in_parallel),
+                                (shop, "mvn package -DskipTests")):
+            succeed("env", "-C", folder, "sh", "-ec", f'{command.strip()} "$@"', "sh", "-B", "-ntp",
                     f"-Dmaven.repo.local={repository}",
-                    env={**os.environ, **QUIET_AND_QUICK, "CRON": "-",
-                         "SPRING_DATASOURCE_URL": url_of(provider, "unit_test")})
+                    env={**os.environ, **QUIET_AND_QUICK, **login, "CRON": "-"})
         yield shop
 
 
@@ -135,11 +160,22 @@ def stored(db, table, replica, condition="true"):
                       [replica.process.pid]).fetchone()[0]
 
 
-def test_the_users_test_passes_and_its_keys_can_be_swept(shop, provider):
-    report = (shop / "target/surefire-reports/shop.OrdersTest.txt").read_text()
-    assert "Tests run: 2, Failures: 0, Errors: 0, Skipped: 0" in report
-    with provider.connect(dbname="unit_test") as db:
+def test_the_users_tests_pass_in_parallel_and_their_keys_can_be_swept(shop, provider):
+    billing, orders = ((shop / f"target/surefire-reports/TEST-shop.{name}Test.xml").read_text()
+                       for name in ("Billing", "Orders"))
+    assert 'tests="3" errors="0" skipped="0" failures="0"' in billing
+    assert 'tests="2" errors="0" skipped="0" failures="0"' in orders
+    fork = re.search(r'name="fork" value="(\d)"', orders)[1]
+    with provider.connect(dbname=f"test_shop_{fork}") as db:
         check_sweep("docs/guide/spring.md", "orders", db)
+
+
+def test_on_h2_a_job_runs_at_every_start(shop, start, tmp_path):
+    replica = start("env", "-C", tmp_path, "java", "-jar", shop / "target/shop-1.jar",
+                    f"--cron={EACH_SECOND}", "--spring.profiles.active=h2",
+                    environment=QUIET_AND_QUICK)
+    wait_for_text(replica, "shop: run 3 has begun")
+    assert "ERROR" not in replica.said()
 
 
 @pytest.mark.parametrize("folder, module", [("core", "fencedb"), ("spring-boot", "fencedb.spring")])

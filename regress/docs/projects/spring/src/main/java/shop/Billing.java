@@ -28,6 +28,7 @@ class Billing {
   private List<Invoice> due() {
     var invoice = new Invoice();
     invoice.run = ++run;
+    System.out.println("shop: run " + run + " has begun");
     pause("before-saveAll");
     return List.of(invoice);
   }

@@ -1,4 +1,4 @@
-CREATE TABLE invoice(id uuid PRIMARY KEY DEFAULT gen_random_uuid(), cents bigint, replica bigint, run int);
+CREATE TABLE invoice(id uuid DEFAULT gen_random_uuid() PRIMARY KEY, cents bigint, replica bigint, run int);
 CREATE TABLE receipt(id bigint PRIMARY KEY, cents bigint);
 CREATE TABLE relay(replica bigint);
 CREATE TABLE reminder(replica bigint);
