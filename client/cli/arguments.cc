@@ -101,12 +101,15 @@ void Arguments::parse(int count, char** words) {
     options.push_back(
         {flag.name, takes_value ? required_argument : no_argument, nullptr, flag.letter});
   }
-  // These abbreviations were released before --tick, --timeline, --max-stall, --since and --jobs.
+  // These abbreviations were released before the options that would make them ambiguous.
   for (const char* abbreviation : {"t", "ti", "tim", "time"}) {
     options.push_back({abbreviation, required_argument, nullptr, 't'});
   }
   for (const char* abbreviation : {"ma", "max", "max-"}) {
     options.push_back({abbreviation, required_argument, nullptr, 'H'});
+  }
+  for (const char* abbreviation : {"si", "sin"}) {
+    options.push_back({abbreviation, required_argument, nullptr, 'a'});
   }
   options.push_back({"s", required_argument, nullptr, 'S'});
   options.push_back({"j", no_argument, nullptr, 'j'});

@@ -3,7 +3,7 @@
 namespace fence::cli {
 
 const std::vector<Command> commands = {
-    {"run", "NAMESPACE KEY -- COMMAND...", "lNTmSHMPL", run_command,
+    {"run", "NAMESPACE KEY -- COMMAND...", "lNTmSHMPLC", run_command,
      "run a command as the only owner of a key",
      "Waits until it can acquire the key, then runs COMMAND with FENCE_NAMESPACE, FENCE_KEY, "
      "FENCE_EPOCH, FENCE_WRITER and FENCE_RUN_URL set. Renews the lease and forwards signals while "
@@ -127,6 +127,7 @@ const std::vector<Flag> flags = {
     {"max-hold", 'H', "TIME", "end the command, with status 3, after TIME"},
     {"max-stall", 'M', "TIME", "stop renewing after TIME without progress; at least --lease"},
     {"progress-file", 'P', "PATH", "the file that the command touches to show progress"},
+    {"single-child", 'C', "", "forward TERM, HUP, USR1 and USR2 to the command, not its group"},
     {"label", 'L', "TEXT", "name shown by status and to waiters (default: HOST:PID)"},
     {"older-than", 'o', "TIME", "the least age of a key to remove, such as 1d (required)"},
     {"jobs", 'J', "", "also remove jobs with ticks, which can then run again"},

@@ -102,7 +102,7 @@ void add_inherited(std::vector<std::string>* variables) {
 
 }  // namespace
 
-ProcessGroup::ProcessGroup() {
+ProcessGroup::ProcessGroup(bool single_child) : single_child_(single_child) {
   void* memory =
       mmap(nullptr, sizeof(Shared), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
   check_call(memory != MAP_FAILED, "mmap");
@@ -232,7 +232,7 @@ bool ProcessGroup::supervise() {
   }
   for (const int number : forwarded) {
     if (pending[number].exchange(false)) {
-      signal(number);
+      forward(number);
     }
   }
   int how = 0;
@@ -254,6 +254,16 @@ bool ProcessGroup::supervise() {
     shared_->group = group_ = 0;
   }
   return group_ != 0;
+}
+
+void ProcessGroup::forward(int number) const {
+  const bool is_request =
+      number == SIGTERM || number == SIGHUP || number == SIGUSR1 || number == SIGUSR2;
+  if (single_child_ && is_request && !status_) {
+    kill(group_, number);  // the command leads its group
+  } else {
+    signal(number);
+  }
 }
 
 // The shell knows only our process group, so that must stop when the terminal stops the command.

@@ -19,7 +19,9 @@ class ProcessGroup {
   // Forks the watchdog, a process that kills the group at the deadline or when this process dies.
   // So the deadline also holds while this process is stopped or hangs. Call it before opening the
   // database, whose sockets and file locks the watchdog must not inherit.
-  ProcessGroup();
+  // With single_child, the signals that ask a server to end or reload are forwarded only to the
+  // command, which then decides what its own children get.
+  explicit ProcessGroup(bool single_child);
   ProcessGroup(const ProcessGroup&) = delete;
   // Kills the group if it still runs, and ends the watchdog.
   ~ProcessGroup();
@@ -59,9 +61,11 @@ class ProcessGroup {
 
   [[noreturn]] void watch(int lifeline) const;
   [[noreturn]] void execute(char** command, char** variables, pid_t parent) const;
+  void forward(int number) const;
   void follow_stop(int number);
   bool pass_terminal(pid_t from, pid_t to) const;
 
+  const bool single_child_;
   Shared* shared_;  // with the watchdog, and with the command until its exec
   pid_t watchdog_ = 0;
   int lifeline_ = -1;  // the watchdog reads end-of-file from it when this process dies

@@ -316,7 +316,7 @@ Exit wait_and_run(const Arguments& arguments) {
   // Both outlive the group, also when an exception passes.
   std::optional<Session> session;
   std::optional<Owner> owner;
-  ProcessGroup group;
+  ProcessGroup group(arguments.has("single-child"));
   const Database database = arguments.open_to_run();
   session.emplace(database, plan.session, plan.max_stall);
   Access::state(*session)->on_outage = [&arguments](const OutageEvent& event) {

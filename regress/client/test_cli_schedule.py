@@ -58,6 +58,7 @@ def test_a_skip_warns_if_an_outer_run_holds_the_key():
 @ON_SQLITE
 def test_released_abbreviations_stay_unambiguous():
     assert runs("--t 9s --ti=9s --tim 9s --time 9s --s 0 --tic 1") and not runs("--tick 1")
+    assert "--sin must be a duration" in fence_run("history --si 1h --sin soon", status=2)
 
 
 @AND_SQL_EDITION

@@ -176,6 +176,23 @@ def test_signals_are_forwarded(run):
 
 
 @ON_SQLITE
+def test_with_single_child_the_command_decides_what_its_children_get(run, database):
+    names = "TERM", "HUP", "USR1", "USR2"
+    # A shell runs its pending traps in the order of their numbers, so WINCH shows that it got none.
+    child = "".join(f"trap 'echo child got {name}' {name}; " for name in (*names, "WINCH")) + LOOP
+    traps = "".join(f"trap 'echo got {name}' {name}; " for name in names)
+    program = started(run(f"{traps} sh -c {shlex.quote(child)} & while :; do wait; done",
+                          "--single-child", "--lease", LEASE))
+    for name in *names, "WINCH":
+        program.process.send_signal(signal.Signals[f"SIG{name}"])
+        program.wait_until_it_says(f"got {name}")
+    assert program.said().count("child got") == 1
+    database.rows("SELECT fence_depose('n', 'k')")
+    assert (status_of(program), survivors()) == (3, [])
+    assert "child got TERM" in program.said()
+
+
+@ON_SQLITE
 def test_what_the_command_leaves_behind_ends_before_the_release(run, database):
     slow = "trap 'echo got TERM; until [ -e clean ]; do sleep 0.02; done; exit' TERM; " + LOOP
     first = run(f"sh -c {shlex.quote(slow)} & until [ -e end ]; do sleep 0.02; done", "--lease=1h")
