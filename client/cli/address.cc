@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <map>
 #include <memory>
-#include <set>
 #include <sstream>
 
 #include "client/cli/arguments.h"
@@ -62,22 +61,10 @@ std::string from_keywords(const std::string& address) {
   return "postgresql:///" + query;
 }
 
-// None of these affects security or selects a database, and the command qualifies all its names.
-bool is_only_for_driver(const std::string& name) {
-  static const std::set<std::string> names = {
-      // Prisma and pg
-      "schema", "connection_limit", "pool_timeout", "pgbouncer", "statement_cache_size",
-      "socket_timeout", "max_connection_lifetime", "max_idle_connection_lifetime", "uselibpqcompat",
-      // SQLAlchemy
-      "async_fallback", "prepared_statement_cache_size", "prepare_threshold",
-      // JDBC
-      "assumeMinServerVersion", "autosave", "binaryTransfer", "cancelSignalTimeout",
-      "characterEncoding", "currentSchema", "defaultRowFetchSize", "hostRecheckSeconds",
-      "loadBalanceHosts", "loggerLevel", "loginTimeout", "preferQueryMode",
-      "preparedStatementCacheQueries", "preparedStatementCacheSizeMiB", "prepareThreshold",
-      "reWriteBatchedInserts", "socketTimeout", "stringtype", "targetServerType", "tcpKeepAlive",
-      "useUnicode"};
-  return names.count(name) > 0;
+// The command qualifies all its names, and finds the primary itself.
+bool is_ignored(const std::string& name) {
+  return only_tunes_a_driver(name) || name == "schema" || name == "currentSchema" ||
+         name == "search_path" || name == "targetServerType";
 }
 
 // NAME=VALUE for libpq, or empty to omit it. An unknown one stays, so that connecting refuses it.
@@ -104,7 +91,7 @@ std::string for_libpq(const std::string& parameter) {
                            "\"; hint: replace it with libpq's parameters for TLS, such as "
                            "sslmode=verify-full&sslrootcert=FILE");
   }
-  return is_only_for_driver(name) ? "" : parameter;
+  return is_ignored(name) ? "" : parameter;
 }
 
 // SQLAlchemy repeats host=HOST:PORT, of which libpq would use only the last.

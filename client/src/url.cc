@@ -103,16 +103,13 @@ Place locate_file(std::string rest) {
   return place;
 }
 
-// Prisma's URLs have parameters that libpq rejects. These change nothing for this client. Another
-// schema would change which tables the caller's statements mean, so it is not among them.
+// Any other schema would change which tables the caller's statements mean, so libpq refuses it.
 std::string without_foreign_parameters(const std::string& url) {
-  static const std::set<std::string> harmless = {
-      "schema=public", "connection_limit", "pool_timeout", "pgbouncer", "statement_cache_size"};
   const size_t query = parameters_at(url);
   std::istringstream parameters(url.substr(query));
   std::string kept = url.substr(0, query);
   for (std::string one; std::getline(parameters, one, '&');) {
-    if (harmless.count(one) == 0 && harmless.count(one.substr(0, one.find('='))) == 0) {
+    if (one != "schema=public" && !only_tunes_a_driver(one.substr(0, one.find('=')))) {
       kept += (kept.size() == query ? "" : "&") + one;
     }
   }
@@ -120,6 +117,30 @@ std::string without_foreign_parameters(const std::string& url) {
 }
 
 }  // namespace
+
+bool only_tunes_a_driver(const std::string& name) {
+  static const std::set<std::string> names = {
+      // Prisma and pg
+      "connection_limit", "pool_timeout", "pgbouncer", "statement_cache_size", "socket_timeout",
+      "max_connection_lifetime", "max_idle_connection_lifetime", "uselibpqcompat",
+      // SQLAlchemy
+      "async_fallback", "prepared_statement_cache_size", "prepare_threshold",
+      // pgx and lib/pq
+      "binary_parameters", "default_query_exec_mode", "description_cache_capacity",
+      "disable_prepared_binary_result", "min_read_buffer_size", "pool_health_check_period",
+      "pool_max_conn_idle_time", "pool_max_conn_lifetime", "pool_max_conn_lifetime_jitter",
+      "pool_max_conns", "pool_min_conns", "pool_min_idle_conns", "prefer_simple_protocol",
+      "statement_cache_capacity", "statement_cache_mode",
+      // JDBC
+      "assumeMinServerVersion", "autosave", "binaryTransfer", "cancelSignalTimeout",
+      "characterEncoding", "defaultRowFetchSize", "hostRecheckSeconds", "loadBalanceHosts",
+      "loggerLevel", "loginTimeout", "preferQueryMode", "preparedStatementCacheQueries",
+      "preparedStatementCacheSizeMiB", "prepareThreshold", "reWriteBatchedInserts", "socketTimeout",
+      "stringtype", "tcpKeepAlive", "useUnicode",
+      // Supabase
+      "supa"};
+  return names.count(name) > 0;
+}
 
 // As in libpq, a password can contain a `?`.
 size_t parameters_at(const std::string& url) {

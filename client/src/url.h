@@ -20,6 +20,10 @@ struct Place {
 // Throws ProgrammingError, which never repeats the URL because that can hold a password.
 Place locate(const std::string& url);
 
+// Whether this parameter of a PostgreSQL URL belongs to another driver or its pool, and can be
+// ignored. None of them affects security, or selects a server, a database or a schema.
+bool only_tunes_a_driver(const std::string& name);
+
 // Where the parameters of a PostgreSQL URL begin, behind its `?`. The URL's size if it has none.
 size_t parameters_at(const std::string& url);
 

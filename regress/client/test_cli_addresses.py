@@ -1,5 +1,6 @@
 """Where the command finds its database, and the forms of an address that it reads."""
 import json
+import re
 import shlex
 from urllib.parse import quote, quote_plus
 
@@ -10,6 +11,7 @@ from pghost import free_port
 from pgserver import LOOPBACK, Server
 from places import NOT_ON_SQLITE
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
+from variant import TOP
 
 PASSWORD = "hush &=+%/@?'é"
 LOGIN, JDBC_LOGIN = f"app:{quote(PASSWORD, safe='')}", f"user=app&password={quote_plus(PASSWORD)}"
@@ -109,6 +111,9 @@ def test_database_url_comes_last(tls, tmp_path, monkeypatch):
 def test_a_url_with_another_drivers_parameters(url):
     address, parameters = url.split("?")
     fence(f"status -d {address}?schema=public&{parameters}&connection_limit=5&pgbouncer=true")
+    pooler = re.findall(r"`(\w+=\w+)`", (TOP / "docs/operations/poolers.md").read_text())
+    assert "default_query_exec_mode=cache_describe" in pooler
+    fence(f"status -d {url}&{'&'.join(pooler)}&pool_max_conns=4&supa=base-pooler.x&search_path=a")
     for name in "unheard_of", "sslaccept":
         said = fence(f"status -d {url}&{name}=other", status=2)
         assert f'libpq has no parameter "{name}"' in said
