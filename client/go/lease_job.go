@@ -10,7 +10,7 @@ import (
 
 // WithMinInterval makes Once also skip the job if a successful run began less than this long before
 // the call. The default, 0, is no interval. If the database's Fence is older than 0.4, Once fails
-// with ErrSetup.
+// with ErrSetup. Acquire and Lead ignore this option.
 func WithMinInterval(interval time.Duration) Option {
 	return func(r *request) { r.interval = interval }
 }

@@ -2,6 +2,7 @@ package fencedb // Logging, and the escaping of names in messages.
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"unicode"
 )
@@ -26,7 +27,7 @@ func quoted(text string) string { return `"` + escaped(inQuotes.Replace(text)) +
 // EventLogger receives a session's log events. A *slog.Logger is one. The fields are names and
 // values in turn. They always have "event" and "label"; docs/operations/monitoring.md lists the
 // rest. The methods must be safe for concurrent use and return soon, because renewals wait for
-// them.
+// them. If one panics, its message goes to standard error instead.
 type EventLogger interface {
 	// Info gets the events of normal operation.
 	Info(message string, fields ...any)
@@ -83,6 +84,12 @@ func (s *Session) log(e event, format string, values ...any) {
 // logLines does not escape the message, so it is only for a stack.
 func (s *Session) logLines(e event, message string) {
 	fields := append([]any{"event", e.name, "label", s.label}, e.fields...)
+	defer func() {
+		// In a goroutine of the session, the panic would end the program.
+		if cause := recover(); cause != nil {
+			fmt.Fprintf(os.Stderr, "%s (the logger panicked: %s)\n", message, escaped(fmt.Sprint(cause)))
+		}
+	}()
 	if e.warns {
 		s.logger.Warn(message, fields...)
 	} else {

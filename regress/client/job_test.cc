@@ -7,7 +7,11 @@ namespace {
 struct Jobs : Scene {
   Session open(const Database& database) {
     SessionOptions options;
-    options.log = [this](const std::string& line) { logged.add(line); };
+    // No logger's error may end the work or replace its error.
+    options.log = [this](const std::string& line) {
+      logged.add(line);
+      throw std::runtime_error("the logger has failed");
+    };
     return Session(database, options);
   }
   static Schedule every(Duration interval) { return {std::nullopt, interval}; }

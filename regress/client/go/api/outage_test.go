@@ -322,3 +322,26 @@ func TestANilLoggerIsRefused(t *testing.T) {
 		s.says(err, "needs a logger")
 	}
 }
+
+func TestALoggerThatPanicsEndsNothing(t *testing.T) {
+	s := open(t)
+	var warned atomic.Bool
+	session, err := fencedb.NewSession(ctx, s.db, fencedb.WithLogger(func(string, ...any) {
+		warned.Store(true)
+		panic("the log's table is gone")
+	}))
+	s.is(err, nil)
+	defer session.Close()
+	limited, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	runs := 0
+	s.is(session.Lead(limited, "scene", s.key, func(context.Context, *fencedb.Owner) error {
+		if runs++; runs == 1 {
+			return os.ErrClosed
+		}
+		return nil
+	}, fencedb.WithRetry()), nil)
+	if runs != 2 || !warned.Load() {
+		t.Fatal(runs, warned.Load())
+	}
+}
