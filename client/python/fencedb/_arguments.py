@@ -9,7 +9,7 @@ from datetime import date, datetime, timedelta
 from typing import Union
 from uuid import UUID
 
-from ._logger import logger, warn_once
+from ._logger import warn, warn_once
 
 Duration = Union[float, str, timedelta]
 """Seconds, a timedelta, or text with units from ms to weeks, such as `"1h30m"` or `"5 min"`."""
@@ -62,9 +62,8 @@ def lease_seconds(value: Duration) -> float:
     if not 0.1 <= lease <= UNITS["d"]:
         raise ValueError(f"lease must be 0.1 to {UNITS['d']} seconds, not {value}")
     if lease == value and lease % 1000 == 0:
-        logger.warning("lease=%s is in seconds, so a crash blocks the key for %.0f minutes; write"
-                       " '%.0fms' or '%.0fs' to say which you mean", value, lease / 60, lease,
-                       lease)
+        warn("lease=%s is in seconds, so a crash blocks the key for %s minutes; write '%sms' or"
+             " '%ss' to say which you mean", value, round(lease / 60), round(lease), round(lease))
     return lease
 
 

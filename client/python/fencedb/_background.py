@@ -150,7 +150,7 @@ class Background:
 
     async def leave(self, timeout: float = STOP_TIMEOUT) -> None:
         """The key is released after the work has ended, or else after `timeout`."""
-        if self not in self.session.handles:  # it has ended, or belongs to the parent process
+        if not self.session.runs(self):
             return
         if self.ownership and self.ownership.lease.progress.worker == self.runtime.me():
             self.stopped_at = now()  # the work cannot wait for itself

@@ -11,6 +11,7 @@ from ._async_owner import AsyncOwner
 from ._background import STOP_TIMEOUT, WRONG_WORK, Background, Leading
 from ._current import require_function
 from ._errors import Refused
+from ._fork import notice_fork
 from ._hook.current_block import Using
 from ._lease.session_state import SessionState, all_sessions
 from ._logger import describe
@@ -27,6 +28,7 @@ Create = Callable[[], Background]
 @atexit.register
 def stop_threads() -> None:
     """Python ends their threads without a release, and a WSGI application has no other hook."""
+    notice_fork()
     for session in all_sessions():
         if not session.runtime.awaits:
             run_blocking(session.leave_all(session.handles))
@@ -72,7 +74,7 @@ class BaseHandle:
         """Starts the handle, unless it runs already, and returns it at once. Call it in the process
         that is to do the work: a forked child does not inherit a running handle."""
         background = self._background
-        if background not in background.session.handles or background.is_stopping():
+        if not background.session.runs(background) or background.is_stopping():
             self._background = self._create()
             self._background.start()
         return self

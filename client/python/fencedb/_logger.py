@@ -3,7 +3,8 @@ from __future__ import annotations
 
 import logging
 import re
-from typing import Mapping
+from contextlib import suppress
+from typing import Any, Mapping
 
 from ._current import unfenced
 
@@ -28,10 +29,21 @@ def summary(error: BaseException) -> str:
     return f"{type(error).__name__}: " + str(error).partition("\n")[0]
 
 
+def log(level: int, message: str, *values: object, stacklevel: int = 2, **options: Any) -> None:
+    """The values can come from other processes, so they are escaped. A handler may write to the
+    database, so it runs without an owner, and its error must not end the caller's work."""
+    texts = tuple(escape(str(value)) for value in values)
+    try:
+        with unfenced():
+            logger.log(level, message, *texts, stacklevel=stacklevel, **options)
+    except Exception:
+        with suppress(Exception):  # Standard error may be closed.
+            record = logging.makeLogRecord({"msg": message, "args": texts})
+            logging.NullHandler().handleError(record)
+
+
 def warn(message: str, *values: object) -> None:
-    """The values can come from other processes, so they are escaped."""
-    with unfenced():  # a handler may write to the database
-        logger.warning(message, *(escape(str(value)) for value in values), stacklevel=2)
+    log(logging.WARNING, message, *values, stacklevel=3)
 
 
 def log_event(level: int, event: str, fields: Mapping[str, object], message: str,
@@ -40,9 +52,7 @@ def log_event(level: int, event: str, fields: Mapping[str, object], message: str
     For the events of a key that is or was owned, use `Lease.log`."""
     known: dict[str, object] = {"event": event}
     known.update((name, value) for name, value in fields.items() if value is not None)
-    with unfenced():
-        logger.log(level, message, *(escape(str(value)) for value in values), exc_info=exc_info,
-                   extra={"fence": known}, stacklevel=2)
+    log(level, message, *values, stacklevel=3, exc_info=exc_info, extra={"fence": known})
 
 
 def warn_once(message: str, remedy: str) -> None:

@@ -223,7 +223,7 @@ class Owner(Base, Generic[Connection]):
         self._end_in_turn(self._ownership.give_up, releasing=True)
 
     def _end_in_turn(self, ending: Callable[[], Awaitable[object]], releasing: bool) -> None:
-        if self._lease.state is State.INHERITED:  # the lock may be held by a thread that is gone
+        if self._lease.is_inherited():  # the lock may be held by a thread that is gone
             return
         limit = self._wait_limit(releasing)
         in_turn = self._turn.acquire(timeout=-1 if limit == math.inf else limit)

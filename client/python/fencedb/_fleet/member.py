@@ -5,6 +5,7 @@ The work of each shard has a further one."""
 from __future__ import annotations
 
 import inspect
+import logging
 import random
 from enum import IntEnum, auto
 from typing import Any, AsyncIterator, Callable
@@ -14,10 +15,11 @@ from .._clock import now
 from .._connection import statements as sql
 from .._connection.pool import twice
 from .._errors import SetupError
+from .._fork import notice_fork
 from .._lease.poll import try_once
 from .._lease.session_state import SessionState
 from .._lease.states import Lease
-from .._logger import escape, logger, summary
+from .._logger import escape, log, summary
 from .._runtime import wake
 from .._timing import fleet_interval
 from .._transaction.ownership import Ownership
@@ -147,6 +149,7 @@ class Member:
         return self.state is MemberState.LEFT
 
     def is_inherited(self) -> bool:
+        notice_fork()
         return self.session.pool is not self.pool
 
     def start_leaving(self, error: Exception | None = None) -> None:
@@ -157,7 +160,7 @@ class Member:
 
     def fail(self, error: Exception) -> None:
         if not self.must_leave():
-            logger.error("leaving %s: %s", self.name, escape(summary(error)))
+            log(logging.ERROR, "leaving %s: %s", self.name, summary(error))
             self.start_leaving(error)
 
     async def leave(self) -> None:

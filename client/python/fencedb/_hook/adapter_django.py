@@ -17,6 +17,7 @@ from .._errors import FenceError, SetupError
 from .._lease.session_state import all_sessions
 from .._runtime import run_blocking
 from .._transaction.control import COMMIT, ROLLBACK, STATEMENT
+from .._transaction.watched_connection import MOST_CLASSES
 from .assert_statement import HookedCall, through_hook
 from .connection_state import HookedConnection, require_names
 from .copies import reserve
@@ -82,7 +83,7 @@ def stream(cursor: Any, own: Own, *arguments: Any, **options: Any) -> Iterator[A
         yield from own(*arguments, **options)
 
 
-@lru_cache(maxsize=None)
+@lru_cache(MOST_CLASSES)
 def hooked_cursor(base: Any, driver_class: Any) -> type:
     def through(way: Own, name: str) -> Own:
         def method(cursor: Any, *arguments: Any, **options: Any) -> Any:

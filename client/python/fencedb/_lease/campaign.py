@@ -10,6 +10,7 @@ from .._connection.dial import repeated
 from .._connection.pool import twice
 from .._connection.transient_errors import is_contention
 from .._errors import ConnectionLost, Locked, Unconfirmed, UnknownOutcome
+from .._fork import notice_fork
 from .._logger import LONG_WAIT
 from .._runtime import Detached, GiveUp, never
 from .._timing import EAGER_POLL_PAUSE, EAGER_WAIT, LONGEST_POLL_PAUSE
@@ -30,6 +31,7 @@ async def acquire(candidate: Candidate, wait: float, has_led: bool = False,
 
     Once a campaign has been answered, no error of the database ends the call. `lead` carries that
     from term to term by passing `has_led`, and needs to keep nothing else."""
+    notice_fork()
     campaign = Campaign(candidate, wait, give_up)
     try:
         try:

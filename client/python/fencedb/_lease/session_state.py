@@ -4,7 +4,6 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import math
-import os
 import weakref
 from contextlib import suppress
 from functools import partial
@@ -15,6 +14,7 @@ from .._clock import now
 from .._connection.pool import Pool
 from .._connection.transient_errors import is_of_database, is_transient
 from .._errors import ConnectionLost, ReadOnly, SetupError
+from .._fork import after_fork, notice_fork
 from .._runtime import GiveUp, Runtime, Wait, never, running_loop, wake
 from .renewal import Renewal
 from .stall_watch import StallWatch
@@ -48,8 +48,7 @@ def forget_parent() -> None:
             session.start_afresh()
 
 
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=forget_parent)
+after_fork.append(forget_parent)
 
 
 class SessionState:
@@ -80,6 +79,7 @@ class SessionState:
         sessions[id(self)] = weakref.ref(self, partial(forget, id(self), self.renewal))
 
     def require_open(self) -> None:
+        notice_fork()
         if self.closed:
             raise RuntimeError("the session is closed")
 
@@ -138,7 +138,13 @@ class SessionState:
         for one in leaving:
             await one.leave()
 
+    def runs(self, handle: object) -> bool:
+        """False if the handle has ended, or belongs to the parent process."""
+        notice_fork()
+        return handle in self.handles
+
     async def close(self) -> None:
+        notice_fork()
         self.closed, reachable = True, True
         wake(self.sleepers)
         try:

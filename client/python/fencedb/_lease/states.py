@@ -10,6 +10,7 @@ from typing import Any, Callable, NamedTuple
 
 from .._clock import now
 from .._errors import FenceError, Refused
+from .._fork import notice_fork
 from .._logger import describe, log_event
 from .._runtime import Runtime, wake
 from .._timing import loss_after, renewal_interval
@@ -114,6 +115,7 @@ class Lease:
         return self.renew_at < math.inf
 
     def loss(self) -> FenceError | None:
+        notice_fork()
         if self.shard and (cause := self.shard.loss()) and self.error is None:
             self.error, self.state = Refused(f"the key's shard has ended: {cause}"), State.LOST
             self.announce_end()
@@ -167,14 +169,19 @@ class Lease:
 
     def release(self) -> bool:
         """Returns whether the database must be told."""
-        if (before := self.state) is State.INHERITED:
+        if self.is_inherited():
             return False
+        before = self.state
         error = self.error = self.error or Refused("the key was released")
         self.state, self.on_cut = State.RELEASED, None
         self.announce_end()
         if before is State.HELD:
             self.release_unlogged = True
         return before in (State.HELD, State.LOST) and error.code not in SUPERSEDED
+
+    def is_inherited(self) -> bool:
+        notice_fork()
+        return self.state is State.INHERITED
 
     def leave_to_parent(self) -> None:
         self.error, self.state = Refused("the key belongs to the parent process"), State.INHERITED

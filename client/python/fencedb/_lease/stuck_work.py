@@ -1,13 +1,14 @@
 """Calls a leader's work, and under max_stall ends it if it outlasts the loss of its key."""
 import asyncio
 import inspect
+import logging
 import math
 import threading
 from typing import Any, Callable
 
 from .._clock import now
 from .._current import unfenced
-from .._logger import describe, logger
+from .._logger import describe, log
 from .._runtime import Tasks, wake
 from .._signals import Interrupter
 from .._timing import loss_after
@@ -96,12 +97,12 @@ class StuckWorkWatch:
             self.cancelled = self.task.cancel()
         while self.is_of_handle and await self.outlasts(self.session.seconds):
             self.was_logged = True
-            logger.error("the work for %s has not ended since the key was lost; this process"
-                         " campaigns again when it ends", describe(*self.lease.name))
+            log(logging.ERROR, "the work for %s has not ended since the key was lost; this process"
+                " campaigns again when it ends", describe(*self.lease.name))
         if not await self.outlasts(self.session.seconds):
             return
-        logger.error("the work for %s has not ended since the key was lost, so this process cannot"
-                     " lead again; restart it", describe(*self.lease.name))
+        log(logging.ERROR, "the work for %s has not ended since the key was lost, so this process"
+            " cannot lead again; restart it", describe(*self.lease.name))
         self.abandoned = True
         wake(self.lease.sleepers)
         # Python misses a signal that comes just before a blocking call, so it is repeated.

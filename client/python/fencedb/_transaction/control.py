@@ -44,6 +44,9 @@ ORDINARY = re.compile(r"\s*(SELECT|INSERT|UPDATE|DELETE|WITH)\b", re.I)
 TOKEN = re.compile(r"""(?P<comment>--[^\r\n]*|/\*) | ; | "[^"]*" | (?P<literal>'[^']*'
                        | (?<![\w$])(?:[Ee]'(?:[^'\\]|\\.|'')*' | (?P<tag>\$\w*\$).*?(?P=tag)))""",
                    re.S | re.X)
+# Libraries such as django-pghistory put this before each statement. It calls no other function.
+SET_CONFIG = re.compile(r"SELECT(\s+set_config\([^()]*\),?)+", re.I)
+OF_SAVEPOINT = Kind.SAVEPOINT, Kind.RELEASE, Kind.ROLLBACK_TO
 COMMENT_MARK = re.compile(r"/\*|\*/")
 FUNCTION_BODY = re.compile(r"CREATE\b.*\bBEGIN\s+ATOMIC\b(?!\s+END\b)", re.I | re.S)
 
@@ -110,6 +113,9 @@ def is_single_query(query: Any, db: Any) -> bool:
 def classify(query: Any, db: Any) -> Control:
     if len(controls := controls_in(query, db)) == 1:
         return controls[0]
+    if controls and controls[-1].kind in OF_SAVEPOINT and all(
+            map(SET_CONFIG.fullmatch, statements_in(text_of(query, db))[:-1])):
+        return controls[-1]
     kinds = {one.kind for one in controls}
     if not kinds.issubset(MAY_BE_MIXED):
         return Control(controls[0].kind, is_mixed=True)

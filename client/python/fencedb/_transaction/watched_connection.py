@@ -9,6 +9,10 @@ from typing import Any, Callable
 
 from .control import COMMIT, STATEMENT
 
+# A library such as django-prometheus makes a new class of cursors for each connection, so a cache
+# of their subclasses needs a bound.
+MOST_CLASSES = 64
+
 
 class WatchedConnection:
     attribute: str  # The connection refers to its watcher by this name.
@@ -47,7 +51,7 @@ class WatchedConnection:
         return self.call(COMMIT, self.own["commit"])
 
 
-@lru_cache(maxsize=None)
+@lru_cache(MOST_CLASSES)
 def watched_cursor(base: Any, kind: Any, late_check: Callable[[], None] | None) -> type:
     def through(way: str, name: str) -> Callable[..., Any]:
         def method(cursor: Any, *arguments: Any, **options: Any) -> Any:
