@@ -52,6 +52,7 @@ class Project(contextlib.ExitStack):
         for block in blocks(self.guide, "python"):
             name, continued, code = re.fullmatch(r"# (\S+\.py)(, continued)?\n(.*)", block,
                                                  re.S).groups()
+            (self.folder / name).parent.mkdir(parents=True, exist_ok=True)
             with (self.folder / name).open("a" if continued else "w") as file:
                 file.write(code)
             if name == last:
@@ -64,7 +65,7 @@ class Project(contextlib.ExitStack):
         path.write_text(re.sub(pattern, replacement, path.read_text()))
 
     def remove_hook(self):
-        self.edit(r"fencedb\.follow_owner\(\w+\)", "")
+        self.edit(r"fencedb\.follow_owner\(\w+\)", "pass")
 
     def take_lease_from_environment(self):
         self.edit(r"(.*Session\(lambda.*)\)", r"import os\n\1, lease=os.environ['LEASE'])")

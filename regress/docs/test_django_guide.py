@@ -6,7 +6,7 @@ import socket
 
 import pytest
 import transcript
-from docs.guide_project import Project, blocks
+from docs.guide_project import CHORES, START_UP, Project, blocks
 from docs.sweeping import check_sweep
 from program import wait_until
 from sql_edition import APP, INSTALLER, SqlServer
@@ -126,12 +126,76 @@ def test_a_thread_escapes_the_hook_and_is_reported_and_then_refused(project):
     assert project.rows("SELECT count(*) FROM shop_report") == [(2,)]
 
 
-def test_the_unit_test_passes_and_its_database_is_dropped(project):
+@pytest.mark.parametrize("processes", [1, 2])
+def test_the_unit_tests_pass_and_their_databases_are_dropped(project, processes):
     project.follow_guide()
 
-    assert "Ran 3 tests" in project.run("django", "test", user=INSTALLER)
-    assert not project.rows("SELECT 1 FROM pg_database WHERE datname = %s",
+    said = project.run("django", "test", f"--parallel={processes}", user=INSTALLER)
+
+    assert "Ran 3 tests" in said and "skipped=" not in said
+    assert ("Cloning test database" in said) == (processes > 1)
+    assert not project.rows("SELECT 1 FROM pg_database WHERE starts_with(datname, %s)",
                             f"test_{project.database}")
+
+
+def test_parallel_tests_need_the_reset(project):
+    project.follow_guide()
+    project.edit(r"fence\.fence_test_reset\(\)", "1")
+
+    assert "ZF007" in project.run("django", "test", "--parallel=2", user=INSTALLER, status=1)
+
+
+def test_the_unit_tests_pass_on_sqlite(project):
+    project.follow_guide()
+    project.edit("backends.postgresql", "backends.sqlite3")
+    for name in "0003_warn", "0004_refuse":
+        with (project.folder / f"shop/migrations/{name}.py").open("a") as file:
+            file.write(blocks("django", "python")[-1])
+
+    assert "OK (skipped=2)" in project.run("django", "test", "--parallel=2", PGHOST=project.folder)
+
+
+def test_a_missing_postgresql_does_not_turn_fencing_off(project):
+    project.follow_guide()
+
+    assert "ConnectionLost" in shell(project, "from shop.tasks import report; report()", status=1,
+                                     PGHOST=project.folder)
+
+
+def test_a_simple_test_case_marks_its_job_in_the_real_database(project):
+    project.follow_guide()
+    migrate(project)
+    (project.folder / "shop/tests.py").write_text("""if True:
+        from unittest.mock import patch
+        from django.test import SimpleTestCase
+        from .tasks import report
+
+        class Test(SimpleTestCase):
+            def test(self):
+                with patch("shop.tasks.Report"), patch("shop.tasks.Order"):
+                    report()""")
+    project.run("django", "test")
+
+    assert project.rows("SELECT key FROM fence.fenced_values WHERE name = 'fence.tick'") == [
+        ("report",)]
+
+
+def test_a_second_copy_of_the_command_stands_by(project):
+    def has_written(command):
+        return project.rows("SELECT FROM relay WHERE replica = %s", command.process.pid)
+
+    project.follow_guide()
+    project.db.execute(CHORES)
+    migrate(project)
+    first = project.start("django", "relay")
+    wait_until(lambda: has_written(first), START_UP)
+    second = project.start("django", "relay")
+    wait_until(lambda: len(project.rows("TABLE fence.fence_candidates")) == 2, START_UP)
+    assert not has_written(second)
+    project.db.execute("SELECT fence.fence_depose('shop', 'relay')")
+
+    assert first.process.wait(START_UP) == 1 and "Refused" in first.said()
+    wait_until(lambda: has_written(second))
 
 
 @pytest.mark.expects_in_log("fence terminated process")

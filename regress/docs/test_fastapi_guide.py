@@ -1,30 +1,37 @@
 """docs/guide/fastapi.md as printed, on the SQL edition. test_replicas.py runs its handles."""
+import sqlite3
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
 
 import pytest
 from docs.guide_project import CHORES, Project, blocks
 from docs.sweeping import check_sweep
 from program import wait_until
 from sql_edition import INSTALLER
-from templates import new_database
+from templates import copy_database, new_database
 
 pytestmark = [pytest.mark.long, pytest.mark.newest]
 
 WARNING = "ended in another context"
+INVOICE = "CREATE TABLE invoice(order_id int PRIMARY KEY, cents int)"
 
 
 @pytest.fixture(name="project")
 def project_after_the_first_step(sql_server, tmp_path):
     with new_database(sql_server) as name:
         with Project("fastapi", tmp_path, sql_server, name) as project:
-            project.db.execute(f"SET ROLE {INSTALLER}; {CHORES};"
-                               " CREATE TABLE invoice(order_id int PRIMARY KEY, cents int)")
+            project.db.execute(f"SET ROLE {INSTALLER}; {CHORES}; {INVOICE}")
             project.follow_guide()
             yield project
 
 
 def serve(project, app):
     return project.serve("uvicorn", app, "--host=127.0.0.1", "--port=0")
+
+
+def run_tests(project, *words, **options):
+    return project.run("pytest", *words, user=INSTALLER, PYTEST_DISABLE_PLUGIN_AUTOLOAD="1",
+                       PYTEST_XDIST_WORKER="", **options)
 
 
 def test_a_busy_order_gets_409_and_a_deposed_request_stores_nothing(project):
@@ -64,6 +71,14 @@ def test_what_escapes_the_hook_is_reported_and_then_refused(project):
     check_sweep("docs/guide/fastapi.md", "orders", project.db)
 
 
+@pytest.mark.parametrize("scope, status", [("request", 409), ("function", 200)])
+def test_a_refresh_keeps_the_key_until_its_dependency_ends(project, scope, status):
+    _, post = serve(project, "contexts:app")
+
+    assert post(f"/refresh-in-{scope}/1") == 200
+    assert post(f"/refresh-in-{scope}/1") == status
+
+
 def test_the_daily_job_skips_its_second_call(project):
     (project.folder / "twice.py").write_text("""if True:
         import asyncio
@@ -85,7 +100,26 @@ def test_the_unit_test_passes_only_with_the_hook(project, hooked):
     if not hooked:
         project.remove_hook()
 
-    said = project.run("pytest", status=0 if hooked else 1, PYTEST_DISABLE_PLUGIN_AUTOLOAD="1")
+    said = run_tests(project, status=0 if hooked else 1,
+                     DATABASE_URL=f"postgresql+psycopg:///{project.database}")
 
     assert ("2 passed" if hooked else "1 failed, 1 passed") in said
     assert len(project.rows("TABLE invoice")) == (1 if hooked else 2)
+
+
+def test_the_unit_tests_pass_in_parallel_on_copies_of_the_database(project, sql_server):
+    project.db.close()
+    with ExitStack() as copies:
+        for name in f"{project.database}_gw0", f"{project.database}_gw1":
+            copy_database(sql_server, project.database, name)
+            copies.callback(sql_server.sql, f"DROP DATABASE {name} WITH (FORCE)", "postgres")
+
+        assert "4 passed" in run_tests(project, "-p", "xdist", "-n", "2", "--dist=each")
+
+
+def test_the_unit_tests_pass_on_sqlite(project):
+    with closing(sqlite3.connect(project.folder / "shop.db")) as db:
+        db.execute(INVOICE)
+
+    assert "1 passed, 1 skipped" in run_tests(project, DATABASE_URL="sqlite+aiosqlite:///shop.db",
+                                              PGHOST=project.folder)

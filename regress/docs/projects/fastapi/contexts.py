@@ -1,4 +1,6 @@
 """Endpoints that write an invoice in other ways than the guide's own."""
+import asyncio
+
 import fencedb
 import psycopg
 from database import Session, keys
@@ -41,3 +43,18 @@ async def leave_uncommitted(order_id: int, db=Depends(transaction)):
 @keys.owning("orders", "{order_id}")
 async def store_later(order_id: int, tasks: BackgroundTasks):
     tasks.add_task(store, order_id)
+
+
+async def get_db():
+    async with Session() as db:
+        yield db
+
+
+for scope in "request", "function":
+    @app.post(f"/refresh-in-{scope}/{{order_id}}")
+    @keys.owning("orders", "{order_id}")
+    async def refresh(order_id: int, tasks: BackgroundTasks, db=Depends(get_db, scope=scope)):
+        invoice = await db.merge(Invoice(order_id=order_id, cents=100))
+        await db.commit()
+        await db.refresh(invoice)
+        tasks.add_task(asyncio.Event().wait)  # It prolongs the time after the response.
