@@ -113,9 +113,9 @@ def test_memory_stays_flat_beside_a_library_that_wraps_the_driver():
     def keep(jar):
         return BARE.match(jar) or jar.startswith("datasource-proxy")
     with database("sql") as options:
-        # Without this flag, a full collection may leave dead objects in place.
-        output = succeed(*command("shop.Memory", "boot4", [*options, "-XX:MarkSweepDeadRatio=0"],
-                                  keep))
+        options += ["-XX:MarkSweepDeadRatio=0",  # A full collection then leaves no dead objects.
+                    "-Dspring.flyway.url=${spring.datasource.url}"]  # The library hides the URL.
+        output = succeed(*command("shop.Memory", "boot4", options, keep))
     print(output)
     for name in "unowned", "owned":
         early, late = (map(int, line.split())

@@ -9,6 +9,7 @@ import javax.sql.DataSource;
 import net.ttddyy.dsproxy.support.ProxyDataSourceBuilder;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.jdbc.DataSourceBuilder;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Import;
 import org.springframework.jdbc.core.JdbcTemplate;
@@ -33,9 +34,12 @@ class Memory {
 
   @Bean
   DataSource source() {
-    var pool = Cases.pool();
-    pool.setMaximumPoolSize(2); // Flyway needs two.
-    return traced(pool);
+    return traced(
+        DataSourceBuilder.create()
+            .url(System.getProperty("spring.datasource.url"))
+            .username(System.getProperty("spring.datasource.username"))
+            .password(System.getProperty("spring.datasource.password"))
+            .build());
   }
 
   static class Orders {
