@@ -13,11 +13,17 @@ if (typeof __dirname === 'string') {
     { script: join(__dirname, '../../fence.sql'), prebuilt: join(__dirname, 'prebuilt') });
 }
 
+/** Explains why a file of the package was not found. @param {string} what @param {string} remedy */
+function missing(what, remedy) {
+  const isInstalled = [...files.keys()].some((folder) => existsSync(join(folder, 'copies.js')));
+  return new SetupError(isInstalled ? `fencedb was installed without ${what}; ${remedy}`
+    : `fencedb is in a bundle, which lacks ${what}; keep the package out of the bundle, in Next.js`
+      + " with serverExternalPackages: ['fencedb']");
+}
+
 function sqlEdition() {
   const path = [...files.values()].find(({ script }) => existsSync(script))?.script;
-  if (!path) {
-    throw new SetupError('fencedb was installed without the SQL edition; reinstall fencedb');
-  }
+  if (!path) throw missing('the SQL edition', 'reinstall fencedb');
   return readFileSync(path, 'utf8');
 }
 
@@ -37,9 +43,8 @@ function loadablePath() {
   library ??= [...files].flatMap(([folder, { prebuilt }]) => [folder, join(prebuilt, platform())])
     .map((folder) => join(folder, `fence${SUFFIX}`)).find((path) => existsSync(path));
   if (!library) {
-    throw new SetupError(`fencedb was installed without its SQLite extension for ${platform()};`
-      + " install a C++ compiler, make and SQLite's headers, then reinstall fencedb from source"
-      + ' with its install script');
+    throw missing(`its SQLite extension for ${platform()}`, 'install a C++ compiler, make and'
+      + " SQLite's headers, then reinstall fencedb from source with its install script");
   }
   return library;
 }

@@ -1,6 +1,7 @@
 'use strict';
 // Several copies of fencedb and of pg in one process, from minified bundles and from a reload.
 const assert = require('node:assert/strict');
+const { spawnSync } = require('node:child_process');
 const { once } = require('node:events');
 const { readFileSync, writeFileSync } = require('node:fs');
 const { dirname, join } = require('node:path');
@@ -67,6 +68,15 @@ for (const [name, load] of Object.entries(LATER_COPIES)) {
 test('the installed copy finds its files, although a bundle came first', () => {
   assert.match(installed.sqlEdition(), /fence_acquire/);
   assert.equal(dirname(installed.loadablePath()), dirname(require.resolve('fencedb')));
+});
+
+test('a bundle alone says why it lacks its files', () => {
+  const path = bundle('alone.cjs', ['fencedb']);
+  for (const call of ['sqlEdition', 'loadablePath']) {
+    const { stderr } = spawnSync(process.execPath, ['-e',
+      `try { require('${path}').fencedb.${call}(); } catch (e) { console.error(String(e)); }`]);
+    assert.match(`${stderr}`, /^SetupError: .* keep the package out of the bundle/);
+  }
 });
 
 test('only a copy of another version warns', (t) => {
