@@ -53,10 +53,12 @@ export type RunStatement = (text: string, values: string[]) => unknown;
  *
  * - a `pg` client or a better-sqlite3 `Database` that is in a transaction;
  * - a transaction of Knex, Kysely or Drizzle, on one of those two drivers;
+ * - a transaction of postgres.js, or of Drizzle on it;
  * - for any other library, a `RunStatement` function.
  */
 export type OpenTransaction =
-  Connection | RunStatement | { isTransaction?: boolean } | { rollback(): unknown };
+  Connection | RunStatement | { isTransaction?: boolean } | { rollback(): unknown }
+  | { savepoint: Function };
 
 /** What a session passes to its `Logger`, also to `info`. */
 export interface Warning {
@@ -252,13 +254,13 @@ export interface Entry {
 /**
  * Returns the one SQL statement that installs the SQL edition in a PostgreSQL database. Execute it
  * without parameters.
- * @throws {SetupError} if the package has none.
+ * @throws {SetupError} if the package has none, or is in a bundle.
  */
 export function sqlEdition(): string;
 
 /**
  * Returns the path of the SQLite extension.
- * @throws {SetupError} if the package has none.
+ * @throws {SetupError} if the package has none, or is in a bundle.
  */
 export function loadablePath(): string;
 
@@ -297,9 +299,9 @@ export interface FollowOptions {
  * a leader, a shard or a periodic job. A statement has the owners that were current at its call, at
  * its client's checkout, and at its BEGIN. Without any, nothing changes.
  *
- * It throws `SetupError` for another driver, pg before 8.21, a proxy that only forwards reads, or a
- * client of a pool that is not hooked. The first call does so too while a shard's work or an
- * admission runs.
+ * It needs pg 8.11 or later. It throws `SetupError` for another driver, a proxy that only forwards
+ * reads, or a client of a pool that is not hooked. The first call does so too while a shard's work
+ * or an admission runs.
  * @param target A `pg.Pool`, a `pg.Client`, or the module `pg`.
  * @param options Whether a statement needs an owner.
  */
@@ -509,6 +511,7 @@ export class Session<Db extends Connection = Connection> {
   /**
    * Ends all waits, leaves all fleets, releases all keys, and closes the connections. A fleet gets
    * its whole `drain`. Any other transaction that is still open after five seconds is rolled back.
+   * A handle's work gets ten seconds to end, but that of `once` or `acquire` is not awaited.
    */
   close(): Promise<void>;
   /** The same as `close`, for `await using`. */

@@ -14,7 +14,7 @@ const { assertKey } = require('./job_steps');
 const REMEMBERED = 16;  // how many of the application's transactions are kept
 
 /** Drizzle's transaction stands for the driver's connection. @type {(db: any) => any} */
-const unwrap = (db) => typeof db?.session?.client === 'object' ? db.session.client : db;
+const unwrap = (db) => db?.session?.client ?? db;
 
 const ignore = () => {};
 
@@ -66,13 +66,17 @@ function runnerOf(db, sqlite) {
     db.off('error', ignore).on('error', ignore);
     return (sql, values) => db.query(native(sql), withSecret(values, WRITER));
   }
+  if (!sqlite && db?.unsafe && db.savepoint) {  // a transaction of postgres.js
+    return (sql, values) => db.unsafe(native(sql), values).execute();
+  }
   // Knex itself and postgres.js are functions too.
   if (typeof db === 'function' && !db.raw && !db.unsafe) {
     return (sql, values) => db(native(sql), values);
   }
   throw new TypeError(`expected an open transaction: a ${sqlite ? 'better-sqlite3 Database'
-    : 'pg client'}, a transaction of Knex, Drizzle or Kysely, or a function (text, values) that`
-    + ` runs a statement in one and returns its rows; not ${db?.constructor?.name ?? db}`);
+    : 'pg client'}, a transaction of Knex, Drizzle, Kysely or postgres.js, or a function (text,`
+    + ' values) that runs a statement in one and returns its rows;'
+    + ` not ${db?.constructor?.name ?? db}`);
 }
 
 /**

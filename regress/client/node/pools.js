@@ -1,5 +1,5 @@
 'use strict';
-// A wrapped pg.Pool, and a session on a pool's clients.
+// A wrapped pg.Pool, a session on a pool's clients, and the pool of postgres.js.
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
 const { promisify } = require('node:util');
@@ -157,4 +157,24 @@ test("a session returns a pool's clients, and single owners share a small pool",
   assert.equal(pool.totalCount, 1);  // the session's own two are closed, and not returned
   await Promise.all(keys.slice(0, 3).map((key) => Owner.run(connect, 'app', key, write)));
   assert.deepEqual((await Promise.all(keys.map(notes))).flat(), Array(6).fill('x'));
+});
+
+test('assertOn and finish take a transaction of postgres.js, or of Drizzle on it', async (t) => {
+  const { PGHOST, PGPORT } = process.env, mine = session(t), key = newKey();
+  const client = require('postgres').default({ path: `${PGHOST}/.s.PGSQL.${PGPORT}` });
+  const db = require('drizzle-orm/postgres-js').drizzle(client);
+  const write = (tx, text) => tx.execute(sql`INSERT INTO note VALUES (${key}, ${text})`);
+  t.after(() => client.end());
+  await mine.once('app', key, 1, async (owner) => {
+    for (const pool of [db, client]) await assert.rejects(async () => owner.assertOn(pool), /open/);
+    await client.begin((tx) => owner.assertOn(tx));
+    await db.transaction((tx) => owner.finish(tx).then(() => write(tx, 'job')));
+  });
+  await assert.rejects(mine.acquire('app', key, async (owner) => {
+    await db.transaction((outer) => outer.transaction(
+      (tx) => owner.assertOn(tx).then(() => write(tx, 'nested'))));
+    await takeOver(owner);
+    await db.transaction((tx) => owner.assertOn(tx).then(() => write(tx, 'stale')));
+  }), { name: 'Refused', code: 'ZF001' });
+  assert.deepEqual([await notes(key), await tick(key)], [['job', 'nested'], ['1']]);
 });

@@ -5,5 +5,6 @@ import type { Sql } from 'postgres';
 export const use = (owner: Owner, sql: Sql) => sql.begin(async (tx) => {
   await tx.unsafe(owner.assertion.text, owner.assertion.values);
   await tx(owner.assertion.strings, ...owner.assertion.values);
+  await owner.assertOn(tx);
   await owner.assertOn((text, values) => tx.unsafe(text, values));
 });
