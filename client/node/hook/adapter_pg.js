@@ -159,9 +159,10 @@ class HookedClient {
 
 /** @param {any} Client */
 function requireSupport(Client) {
-  const { getTransactionStatus, getStartupConf } = Client?.prototype ?? {};
-  if (getTransactionStatus && getStartupConf) return;  // pg-native lacks the second
-  throw new SetupError('followOwner needs pg 8.21 or later, without pg-native; upgrade pg, or use'
+  // A client does not tell its version. `ref` came with 8.7, and pg-native lacks the other method.
+  const { ref, getStartupConf } = Client?.prototype ?? {};
+  if (ref && getStartupConf) return;
+  throw new SetupError('followOwner needs pg 8.11 or later, without pg-native; upgrade pg, or use'
     + ' owner.assertOn');
 }
 

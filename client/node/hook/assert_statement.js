@@ -35,7 +35,7 @@ const rolledBack = () => ({ command: 'ROLLBACK', rowCount: null, rows: [], field
  */
 
 class HookedCall {
-  #connection; #query; #caller; #kind; #savepoint;
+  #connection; #query; #caller; #kind; #savepoint; #lentTo;
   /** @type {Block[]} */
   #blocks = [];
   /** The owners' parts that end with this call. @type {HookedTransaction[]} */
@@ -45,6 +45,8 @@ class HookedCall {
   #isPipelined = false;
   /** The server may have begun to run a COMMIT. */
   #sendsCommit = false;
+  /** The server has ended the cursor or stream with an error, which its caller gets at once. */
+  #hasStreamFailed = false;
   /** The hook calls this when the statement has had its turn. */
   onSend = () => {};
 
@@ -53,6 +55,7 @@ class HookedCall {
     this.#connection = connection;
     this.#query = query;
     this.#caller = caller;
+    this.#lentTo = connection.lentTo;
     ({ kind: this.#kind, savepoint: this.#savepoint } = classify(query.text));
   }
 
@@ -67,9 +70,10 @@ class HookedCall {
   async run() {
     const connection = this.#connection, query = this.#query, { blocks, unfenced } = this.#caller;
     await connection.settle();
+    if (!connection.hasStatus) await connection.askStatus();
     if (query.isOver && this.#kind !== 'rollback') return;
     // A client that has failed to connect would accept the statement, and never answer.
-    if (!connection.client.getTransactionStatus()) {
+    if (!connection.hasStatus) {
       for (const { ownership } of blocks) ownership.steps?.fail('hooked');
       return query.answer(new Error('Connection terminated'));
     }
@@ -105,7 +109,10 @@ class HookedCall {
     await this.#before(isOwned);
     this.onSend();
     if (query.isOver && this.#kind !== 'rollback') return { changedRows: false };
-    return this.#connection.readingTags(() => query.send((thrown) => this.#explainAtOnce(thrown)));
+    return this.#connection.readingTags(() => query.send((thrown) => {
+      this.#hasStreamFailed = Boolean(thrown?.severity);
+      return this.#explainAtOnce(thrown);
+    }));
   }
 
   get #canPipeline() {
@@ -166,7 +173,9 @@ class HookedCall {
         const isHarmless = ownership.isOutlasted
           || this.#isAutocommit && this.#query.streams && lease.state !== 'lost';
         const isRunning = !this.#connection.client.readyForQuery && !this.#sendsCommit;
-        if (isWatching && isRunning && !isHarmless) this.#connection.cut();
+        // A cut would fail the next borrower too. The hook cannot see a release to Knex's pool.
+        const mayBePassedOn = this.#hasStreamFailed || this.#connection.lentTo !== this.#lentTo;
+        if (isWatching && isRunning && !isHarmless && !mayBePassedOn) this.#connection.cut();
       };
       lease.signal.addEventListener('abort', cut);
       return () => lease.signal.removeEventListener('abort', cut);

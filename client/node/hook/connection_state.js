@@ -33,16 +33,25 @@ class HookedConnection {
   #lentTo = null;
   /** @type {Block[]} */
   #begunIn = [];
+  /** The server's last report on the transaction. @type {string | undefined} */
+  #reported;
   #wake = () => {};
 
   /** @param {any} client @param {Original} query the client's original method */
   constructor(client, query) {
     this.client = client;
     this.query = query;
+    if (client.getTransactionStatus) return;
+    // Before 8.21, pg does not keep the status. Its own listener calls back, so this one is first.
+    client.connection.prependListener('readyForQuery',
+      (/** @type {any} */ { status }) => { this.#reported = status; });
   }
 
   /** Idle, in a transaction, or in an aborted one. @returns {'I' | 'T' | 'E' | 'broken'} */
-  get status() { return this.isBroken ? 'broken' : this.client.getTransactionStatus(); }
+  get status() { return this.isBroken ? 'broken' : this.#lastStatus; }
+  get #lastStatus() { return this.client.getTransactionStatus?.() ?? this.#reported; }
+  /** It is false if the client has not connected, or if an old pg did so before it was hooked. */
+  get hasStatus() { return Boolean(this.#lastStatus); }
   get isSound() { return this.#health === 'sound'; }
   get isBroken() { return this.#health === 'broken'; }
   /** Whether it broke during a hooked call, or in an owner's transaction. */
@@ -100,6 +109,13 @@ class HookedConnection {
       await new Promise((resolve) => { this.#wake = () => resolve(null); });
     }
     if (this.#health === 'overdue') this.#health = 'sound';
+  }
+
+  /** Makes the server report the status. An empty statement changes no transaction. */
+  async askStatus() {
+    if (this.isBroken) return;
+    await new Promise((resolve) => { this.query('', resolve); });
+    await this.settle();
   }
 
   /**

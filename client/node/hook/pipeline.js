@@ -99,7 +99,8 @@ const pipelinedQueryOf = (Query) => class extends Query {
     const { before, commit } = this.#plan;
     // The simple protocol, which pg would have chosen, ignores these options.
     if (!this.requiresPreparation()) {
-      Object.assign(this, { queryMode: 'extended', binary: false, types: undefined, portal: '' });
+      Object.assign(this, { binary: false, types: undefined, portal: '' });
+      Object.assign(this, { requiresPreparation: () => true });  // pg 8.11 lacks `queryMode`
     }
     connection.stream.cork?.();
     for (const statement of before) write(connection, statement);

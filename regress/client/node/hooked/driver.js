@@ -13,6 +13,7 @@ const Cursor = require('pg-cursor');
 const QueryStream = require('pg-query-stream');
 const { ask, newKey, proxy, session, takeOver, tick, until } = require('../place');
 
+const NEWER_PG = { skip: process.env.OLDEST_PG && 'that pg lacks the option' };
 const insert = (n) => `INSERT INTO note VALUES (${n})`;
 const stored = async (...numbers) =>
   assert.deepEqual((await ask('SELECT n FROM note ORDER BY n')).map(Number), numbers);
@@ -28,7 +29,8 @@ function hookedPool(t, options, settings) {
 async function hookedClient(t, options) {
   const client = followOwner(new pg.Client(options));
   t.after(() => client.end());
-  return client.connect();
+  await client.connect();
+  return client;
 }
 
 beforeEach(() => ask('DELETE FROM note'));
@@ -155,7 +157,7 @@ test('a release takes effect at once, and only once', async (t) => {
   await stored(1, 2, 4);
 });
 
-test('drain, and end in pipeline mode, wait for the statements', async (t) => {
+test('drain, and end in pipeline mode, wait for the statements', NEWER_PG, async (t) => {
   const plain = await hookedClient(t), piped = await hookedClient(t, { pipeline: true });
   await own(t, async () => {
     for (const n of [1, 2]) plain.query(insert(n));
@@ -166,7 +168,7 @@ test('drain, and end in pipeline mode, wait for the statements', async (t) => {
   await stored(1, 2, 3, 4);
 });
 
-test('a statement whose query_timeout has fired is rolled back', async (t) => {
+test('a statement whose query_timeout has fired is rolled back', NEWER_PG, async (t) => {
   const client = await hookedClient(t), blocker = await hookedClient(t);
   await blocker.query('BEGIN; LOCK note');
   await own(t, async () => {

@@ -37,10 +37,11 @@ function hookedPool(t, options) {
   return pool;
 }
 
-function hookedClient(t) {
+async function hookedClient(t) {
   const client = followOwner(new pg.Client()).on('error', ignore);
   t.after(() => client.end());
-  return client.connect();
+  await client.connect();
+  return client;
 }
 
 /** Sends BEGIN and those statements, ignores their errors, and leaves the transaction open. */

@@ -11,8 +11,8 @@ class WrappedClient extends pg.Client {
   query(...words) { return super.query(...words); }
 }
 
-function onPool(options) {
-  const pool = followOwner(new pg.Pool(options));
+function onPool(options, { Pool } = pg) {
+  const pool = followOwner(new Pool(options));
   return {
     db: pool,
     rows: async (db, text) => (await db.query(text)).rows,
@@ -44,6 +44,7 @@ function plainPrisma(pool) {
 
 const libraries = {
   pg: onPool,
+  pg_oldest: (where) => onPool(where, require('pg-oldest')),
   pg_pipeline: (where) => onPool({ ...where, pipeline: true }),
   pg_wrapped: (where) => onPool({ ...where, Client: WrappedClient }),
   typeorm_wrapped: (where) => libraries.typeorm({ ...where, extra: { Client: WrappedClient } }),

@@ -8,8 +8,9 @@ const pg = require('pg');
 const copy = require('pg-copy-streams');
 const Cursor = require('pg-cursor');
 const QueryStream = require('pg-query-stream');
-const { ask, newKey, session, takeOver } = require('../place');
+const { ask, newKey, open, session, takeOver, until } = require('../place');
 
+const NEWER_PG = { skip: process.env.OLDEST_PG && 'that pg lacks the option' };
 const insert = (n) => `INSERT INTO note VALUES (${n})`;
 const stored = async (...numbers) =>
   assert.deepEqual((await ask('SELECT n FROM note ORDER BY n')).map(Number), numbers);
@@ -21,10 +22,11 @@ function hookedPool(t) {
   return pool;
 }
 
-function hookedClient(t) {
+async function hookedClient(t) {
   const client = followOwner(new pg.Client());
   t.after(() => client.end());
-  return client.connect();
+  await client.connect();
+  return client;
 }
 
 beforeEach(() => ask('DELETE FROM note'));
@@ -92,6 +94,58 @@ test('the next borrower does not get a client that a loss is about to close', as
   assert.equal((await next).rowCount, 1);
 });
 
+/** The hook sees no release to a pool such as Knex's, which lends a hooked client. */
+const LENDERS = {
+  'a pool': (t) => hookedPool(t),
+  async "a library's own pool"(t) {
+    const client = await hookedClient(t);
+    return { connect: () => client, query: (text) => client.query(text) };
+  },
+};
+
+for (const [name, lender] of Object.entries(LENDERS)) {
+  test(`a loss spares the client that ${name} has lent after a failed cursor`, async (t) => {
+    const pool = await lender(t);
+    let next;
+    await own(t, async (owner) => {
+      const client = await pool.connect(), { stream } = client.connection;
+      await takeOver(owner);
+      await assert.rejects(client.query(new Cursor('SELECT add_note(9)')).read(1));
+      stream.pause();  // the hook's rollback must still be running at the loss
+      client.release?.();
+      next = unfenced(() => pool.query(insert(1))).catch((error) => error);
+      await assert.rejects(owner.check(), Refused).finally(() => stream.resume());
+    }).catch((error) => assert.ok(error instanceof Refused, error));
+    assert.ifError((await next).message);
+    await stored(1);
+  });
+}
+
+test('a loss spares a client that was released during its statement', async (t) => {
+  const pool = hookedPool(t), blocker = await hookedClient(t);
+  let next;
+  await blocker.query('BEGIN; LOCK note');
+  await assert.rejects(own(t, async (owner) => {
+    const client = await pool.connect(), sent = client.query(insert(9));
+    client.release();
+    next = unfenced(() => pool.query(insert(1))).catch((error) => error);
+    await until(async () => (await ask('SELECT 1 FROM pg_locks WHERE NOT granted')).length > 0);
+    await ask(`SELECT fence.fence_depose('app', '${owner.key}')`);
+    await assert.rejects(owner.check(), Refused);
+    await Promise.all([sent, ask('SELECT 1').then(() => unfenced(() => blocker.query('COMMIT')))]);
+  }), Refused);
+  assert.ifError((await next).message);
+  await stored(1);
+});
+
+test('a transaction that began before followOwner is not committed by the hook', async (t) => {
+  const client = await open(t);
+  await client.query('BEGIN');
+  await own(t, () => followOwner(client).query(insert(1)));
+  await client.query('ROLLBACK');
+  await stored();
+});
+
 test('a job is done although it has discarded a client in a read-only transaction', async (t) => {
   const pool = hookedPool(t);
   await session(t).once('app', newKey(), 1, async () => {
@@ -129,7 +183,7 @@ for (const [name, consume] of Object.entries(STREAMS)) {
   });
 }
 
-test('the next borrower does not get a client whose statement has timed out', async (t) => {
+test('the next borrower does not get a client whose statement timed out', NEWER_PG, async (t) => {
   const pool = hookedPool(t), blocker = await hookedClient(t);
   await blocker.query('BEGIN; LOCK note');
   await own(t, async () => {

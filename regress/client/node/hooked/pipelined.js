@@ -4,7 +4,7 @@ const assert = require('node:assert/strict');
 const { beforeEach, test } = require('node:test');
 const { Refused, followOwner } = require('fencedb');
 const pg = require('pg');
-const { ask, newKey, session, takeOver, tick, until } = require('../place');
+const { ask, newKey, open, session, takeOver, tick, until } = require('../place');
 
 const insert = (n) => `INSERT INTO note VALUES (${n})`;
 const stored = async (...numbers) =>
@@ -16,7 +16,8 @@ const asleep = () => until(async () => (await ask(`SELECT 1 FROM ${ASLEEP}`)).le
 
 /** The client's `trips` counts the round trips of some work, each of which has one such reply. */
 async function hookedClient(t, options, Client = pg.Client) {
-  const client = await followOwner(new Client(options)).connect();
+  const client = followOwner(new Client(options));
+  await client.connect();
   t.after(() => client.end());
   let replies = 0;
   client.connection.prependListener('readyForQuery', () => { replies += 1; });
@@ -63,6 +64,7 @@ test('a wrapper, a timeout, another pg or another statement takes three round tr
       assert.equal(await client.trips(() => client.query(query)), 3);
     }
     const member = Object.getOwnPropertyDescriptor(pg.Client.prototype, 'queryQueue');
+    if (process.env.OLDEST_PG) return;  // it cannot work without that member
     t.after(() => Object.defineProperty(pg.Client.prototype, 'queryQueue', member));
     delete pg.Client.prototype.queryQueue;
     assert.equal(await client.trips(() => client.query(text)), 3);
@@ -86,7 +88,8 @@ test('results and errors are the same as without an owner', async (t) => {
     'SELECT wrong', { text: 'SELECT 1.5::numeric', binary: true, rowMode: 'array' },
     { text: 'SELECT $1::int', values: [7], binary: true }, { text: 'SELECT 1', values: 'wrong' },
     { text: 'SELECT $1::int', values: [1, 2] },
-    { text: insert('$1'), values: [{ toPostgres: fail }] },
+    // The oldest pg hangs after this error, even without an owner.
+    ...process.env.OLDEST_PG ? [] : [{ text: insert('$1'), values: [{ toPostgres: fail }] }],
     { text: 'SELECT 1', types: { getTypeParser: () => fail } }];
   async function outcomes() {
     const all = [];
@@ -140,8 +143,7 @@ test("a function's write makes up for a job's failure, and a read does not", asy
 });
 
 test("a job's verdict can wait for a statement that it did not start", async (t) => {
-  const client = await hookedClient(t), blocker = await new pg.Client().connect(), key = newKey();
-  t.after(() => blocker.end());
+  const client = await hookedClient(t), blocker = await open(t), key = newKey();
   const { promise, resolve } = Promise.withResolvers();
   const sent = promise.then((owner) =>
     owner.use(() => client.query('INSERT INTO note SELECT 1 FROM pg_advisory_xact_lock(1)')));

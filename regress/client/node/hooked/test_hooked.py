@@ -16,7 +16,7 @@ from synchronous import Pair
 
 pytestmark = [pytest.mark.newest, EXPECTED_IN_LOG]
 HERE = Path(__file__).parent
-LIBRARIES = [("pg", "pg_pipeline", "pg_wrapped", "drizzle", "kysely"), ("prisma",),
+LIBRARIES = [("pg", "pg_pipeline", "pg_wrapped", "drizzle", "kysely"), ("prisma", "pg_oldest"),
              ("knex", "typeorm", "typeorm_wrapped", "sequelize", "mikro_orm")]
 
 
@@ -59,6 +59,19 @@ def test_program(place, database, node, program):
     Stage(database)
     with Pooler(place.server) as pooler:
         assert_passes(node, program, address(place), POOLER=str(pooler.folder))
+
+
+@pytest.mark.parametrize("engine", ["postgresql"])
+@pytest.mark.parametrize("program", [
+    "oddities", "pipelined",
+    *(pytest.param(name, marks=pytest.mark.long) for name in ("driver", "faults"))])
+def test_the_oldest_pg(place, database, node, program, tmp_path):
+    """The other programs use Prisma, whose adapter accepts only a pool of its own copy of pg."""
+    (tmp_path / "pg").symlink_to(Path(node[1]["NODE_PATH"], "pg-oldest"))
+    Stage(database)
+    with Pooler(place.server) as pooler:
+        assert_passes(node, program, address(place), POOLER=str(pooler.folder), OLDEST_PG="yes",
+                      NODE_PATH=f"{tmp_path}:{node[1]['NODE_PATH']}")
 
 
 def test_a_loss_does_not_cancel_a_commit_that_waits_for_a_standby(node):
