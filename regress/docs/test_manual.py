@@ -71,8 +71,8 @@ def test_every_example_is_run(page):
     # test_sql_examples.py runs sql, and test_readme.py checks the make targets of sh.
     accepted = {"sql", "sh", "text"} | RUN_ELSEWHERE.get(page.name, set())
     assert [block[0] for block in transcript.BLOCK.finditer(text) if block[1] not in accepted
-            and not re.match(r"(#|//) (leader|scheduler|member|request|pay|nightly|billing)\.",
-                             block[2])
+            and not re.match(r"(#|//) (leader|scheduler|member|request|pay|nightly|billing"
+                             r"|keys|fence-setup)\.", block[2])
             and text.count("\n", 0, block.start()) + 1 not in run] == []
 
 

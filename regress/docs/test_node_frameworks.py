@@ -1,18 +1,23 @@
 """docs/guide/nestjs.md and fastify.md as printed, in strict TypeScript, on the SQL edition.
 
-test_replicas.py runs their handles."""
+test_replicas.py runs their handles. Both guides link to the set-up for tests in node.md."""
 import contextlib
+import os
 import re
+import shutil
 from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPConnection
 
 import pytest
+import readme_leader
 import transcript
-from docs.guide_project import CHORES, START_UP, blocks
+from commands import run
+from docs.guide_project import CHORES, PROJECTS, START_UP, blocks
 from docs.node_project import NODE_GUIDES, NodeProject, compile_package, new_package
 from docs.sweeping import check_sweep
+from node_modules import newest_node
 from program import LONGEST, wait_until
-from sql_edition import INSTALLER
+from sql_edition import INSTALLER, SqlServer
 from templates import new_database
 
 pytestmark = [pytest.mark.long, pytest.mark.newest]
@@ -138,6 +143,30 @@ def test_the_unit_test_passes_only_with_the_hook(project, hooked):
     assert ("# pass 2\n" if hooked else "# pass 1\n") in said
     assert invoices(project) == ([1] if hooked else [1, 2])
     assert project.rows("TABLE sweep") == []
+
+
+def test_the_set_up_keeps_jests_workers_and_tests_apart(tmp_path):
+    def jest(*words):
+        return run("timeout", "120", "env", "-C", tmp_path, node, "node_modules/jest/bin/jest.js",
+                   "--no-cache", "--maxWorkers=2", "--testTimeout=60000", *words, env={
+                       **os.environ, **server.variables(), "PGUSER": INSTALLER,
+                       "DATABASE_URL": "postgresql:///test_shop", "TMPDIR": str(tmp_path)})
+
+    node, guide = newest_node(tmp_path), transcript.TOP / "docs/guide/node.md"
+    setup = readme_leader.save("fence-setup.cjs", tmp_path, guide)
+    timers, = re.findall(r"`(jest\.useFakeTimers.*?)`", guide.read_text(encoding="utf-8"))
+    (tmp_path / "package.json").write_text('{"jest": {"transform": {}}}')
+    for name in "ab":
+        shutil.copy(PROJECTS / "jest/report.js", tmp_path / f"{name}.test.js")
+    with (tmp_path / "b.test.js").open("a") as file:
+        file.write(timers)
+    with SqlServer() as server:
+        server.create_database("test_shop")
+        server.sql(f"ALTER ROLE {INSTALLER} CREATEDB")
+
+        status, said = jest(f"--setupFilesAfterEnv={setup}")
+        assert status == 0 and "4 passed, 4 total" in said, said
+        assert "1 passed, 4 total" in jest()[1]
 
 
 @WITH_PRISMA

@@ -1,4 +1,4 @@
-"""The web server of the Node guide, and the listener of its reference."""
+"""The web server and the SQLite session of the Node guide, and the listener of its reference."""
 import os
 import re
 import signal
@@ -55,3 +55,26 @@ def test_kysely_survives_an_eviction_only_with_the_listener(variables):
 
     assert evicted(listener) == (0, "Refused ZF001\n")
     assert "Unhandled 'error' event" in evicted("")[1]
+
+
+def test_keys_work_without_postgresql_only_if_the_url_says_so(variables, tmp_path):
+    def with_url(**url):
+        return run("timeout", "60", "node", "--no-warnings", tmp_path / "main.mjs",
+                   env={**os.environ, **variables, "TMPDIR": str(tmp_path), **url})
+
+    readme_leader.save("keys.mjs", tmp_path, GUIDE)
+    link_modules(tmp_path)
+    (tmp_path / "main.mjs").write_text("""
+        import { keys } from './keys.mjs';
+        const job = () => keys.once('shop', 'report', 1, () =>
+          keys.acquire('shop', 'report', { wait: 0 }).catch(({ name }) => name));
+        await job().then(async (first) => console.log(first, await job()),
+          ({ name }) => console.log(name));
+        await keys.close();""")
+    absent = {"PGHOST": str(tmp_path)}
+
+    for _ in range(2):
+        assert with_url(DATABASE_URL="file:dev.db", **absent) == (0, "Contended undefined\n")
+    assert with_url(DATABASE_URL="", **absent) == (0, "ConnectionLost\n")
+    assert with_url(DATABASE_URL="postgresql:///") == (0, "Contended undefined\n")
+    assert with_url(DATABASE_URL="postgresql:///") == (0, "undefined undefined\n")
