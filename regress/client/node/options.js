@@ -75,8 +75,13 @@ test("a leader's outage goes to its logger", async () => {
 
 test('a logger that fails loses no warning, and does not hide the loss', async (t) => {
   const emitted = warnings(t);
-  for (const warn of [() => { throw new Error('no'); }, () => Promise.reject(new Error('no'))]) {
-    const owner = await own(t, { logger: { warn } });
+  const fail = () => { throw new Error('no'); }, reject = async () => fail();
+  for (const logger of [{ warn: fail, info: fail }, { warn: reject, info: reject },
+    require('pino')({}, { write: fail })]) {
+    const epoch = await lead(connect, 'app', newKey(), { logger, retry: true },
+      (leader) => leader.epoch > 1n ? leader.epoch : fail());
+    assert.equal(epoch, 2n);
+    const owner = await own(t, { logger });
     await takeOver(owner);
     await assert.rejects(owner.check(), Refused);
     await until(() => owner.signal.aborted && emitted.some((text) => text.includes(owner.key)));

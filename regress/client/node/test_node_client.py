@@ -175,3 +175,10 @@ def test_transactions_under_a_tracer_and_ended_early(place, database, program):
 @pytest.mark.parametrize("engine", ["sqlite"])
 def test_a_transaction_whose_file_is_closed(place, database):
     passes(database, {"SQLITE_FILE": place[1]}, ["early_close"])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("engine", ["postgresql"])
+def test_memory_stays_flat_under_a_tracer(place, database):
+    passes(database, {**place.server.variables(),
+                      "PGDATABASE": conninfo_to_dict(place[1])["dbname"]}, ["memory"])
