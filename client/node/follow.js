@@ -15,7 +15,8 @@ function followOwner(target, options) {
       : typeof target?.escapeLiteral === 'function' && hookClient;
   if (!hook) {
     throw new SetupError('followOwner takes a pg.Pool, a pg.Client or the module pg, not'
-      + ` ${target?.constructor?.name ?? target}; with another driver, use owner.assertOn`);
+      + ` ${target?.constructor?.name ?? target};`
+      + ' with Knex, hook each client in afterCreate, and with another driver, use owner.assertOn');
   }
   if (hook !== hookModule && !('connect' in target)) {
     throw new SetupError('followOwner cannot change what is behind this proxy; give it the pool or'
