@@ -138,6 +138,15 @@ def test_the_unit_tests_pass_and_their_databases_are_dropped(project, processes)
                             f"test_{project.database}")
 
 
+def test_the_unit_tests_pass_without_migrations(project):
+    project.follow_guide()
+    project.edit("SECRET_KEY", "MIGRATION_MODULES = {'shop': None}\nSECRET_KEY")
+
+    assert "Ran 2 tests" in project.run("django", "test", "shop.tests.SettleTest", user=INSTALLER)
+    assert f"not in this database, '{project.database}'" in shell(
+        project, "from shop.tasks import report; report()", status=1)
+
+
 def test_parallel_tests_need_the_reset(project):
     project.follow_guide()
     project.edit(r"fence\.fence_test_reset\(\)", "1")

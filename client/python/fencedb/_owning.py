@@ -96,7 +96,8 @@ class Owning:
         for _, field, _, _ in Formatter().parse(self.pattern):
             if field is not None and re.split(r"[.\[]", field)[0] not in signature.parameters:
                 raise TypeError(f"the key's field {{{field}}} is none of the function's parameters:"
-                                f" {', '.join(signature.parameters) or 'it has none'}")
+                                f" {', '.join(signature.parameters) or 'it has none'}; for one of"
+                                " **options, write {options[name]}")
 
         def plain(*arguments: Any, **options: Any) -> Any:
             if not (ownership := self.needed(signature.bind(*arguments, **options))):

@@ -17,8 +17,8 @@ from .transient_errors import (connection_lost, ignoring_database_errors, is_dis
                                one_line, refusal_in, sqlstate)
 
 INSTALL = "install the server package postgresql-MAJOR-fence"
-MISSING = ("Fence is not in this database; check the database's name. To add Fence,"
-           f" {INSTALL}, then run CREATE EXTENSION fence;"
+MISSING = ("Fence is not in this database, '{}'; check that name, and run your migrations."
+           f" To add Fence, {INSTALL}, then run CREATE EXTENSION fence;"
            " or, on a managed server, execute the SQL that fencedb.sql_edition() returns")
 TOO_OLD = (f"this database does not have Fence 0.2 or later; {INSTALL}, then run"
            " ALTER EXTENSION fence UPDATE (or CREATE EXTENSION fence)")
@@ -71,7 +71,7 @@ class PostgresConnection(Connection):
         (self.read_committed, read_only, missing, too_old, self.has_line,
          self.has_once), = await self.run(sql.GREET, (), limit)
         if missing or too_old:
-            raise SetupError(MISSING if missing else TOO_OLD)
+            raise SetupError(MISSING.format(escape(db.info.dbname)) if missing else TOO_OLD)
         if read_only:
             raise ReadOnly(READ_ONLY)
 
