@@ -40,7 +40,7 @@ def run_with_django(place, stage, start):
 
 # django-prometheus makes a new class of cursors for each connection, and so for each request.
 REQUESTS = """
-import gc, json, resource, psycopg_pool
+import gc, json, pathlib, psycopg_pool
 from django.core.wsgi import get_wsgi_application
 from django.http import HttpResponse
 from django.test import RequestFactory
@@ -67,7 +67,8 @@ with fencedb.follow_owner(psycopg_pool.ConnectionPool(sys.argv[1], min_size=1, o
         for sent in range(sent + 1, int(count) + 1):
             application(RequestFactory().get(f"/{sent}").environ, lambda *_: None).close()
         gc.collect()
-        print(json.dumps([sys.getallocatedblocks(), resource.getrusage(0).ru_maxrss]))
+        resident_kb = pathlib.Path("/proc/self/status").read_text().split("VmRSS:")[1].split()[0]
+        print(json.dumps([sys.getallocatedblocks(), int(resident_kb)]))
 """
 
 
@@ -77,12 +78,12 @@ with fencedb.follow_owner(psycopg_pool.ConnectionPool(sys.argv[1], min_size=1, o
 def test_memory_stays_flat_beside_django_prometheus(run_django, stage, view, first, last):
     program = run_django(REQUESTS, package="django_prometheus")
     program.order(f"{view} {first} {last}")
-    (blocks, peak_kb), (later_blocks, later_peak_kb) = (
+    (blocks, kb), (later_blocks, later_kb) = (
         json.loads(program.answer(LONGEST + last / 10)) for _ in range(2))
 
     assert len(stage.notes()) == last
     # The interpreter's own caches fill for a while, by a few hundred blocks.
-    assert later_blocks - blocks < 1000 and later_peak_kb - peak_kb < 2000
+    assert later_blocks - blocks < 1000 and later_kb - kb < 2000
 
 
 HISTORY = """
