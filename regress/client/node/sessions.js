@@ -321,7 +321,7 @@ test('bad arguments of a session are named', async (t) => {
     [() => mine.once('app', 1, 1), /must be a function/],
     [() => owner.finish(idle), /only an owner from once/],
     [() => owner.assertOn(idle), /ZF012/],
-    [() => owner.assertOn(knexOf(t)), /expected an open transaction: .* Knex, Drizzle or Kysely/],
+    [() => owner.assertOn(knexOf(t)), /expected an open transaction: .* Knex, Drizzle, Kysely/],
     [() => owner.assertOn(() => {}), /must return the statement's rows/],
     [() => owner.wrap(idle), /wrap needs a pg.Pool/],
   ]) await assert.rejects(async () => call(), message);
