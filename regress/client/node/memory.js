@@ -16,6 +16,7 @@ const { Pool } = require('pg');
 const { followOwner } = require('fencedb');
 const { newKey, session } = require('./place');
 
+const AT_ONCE = 10;
 const MOST_BYTES = 128;  // for each request; the warm-up of V8 alone accounts for about 50
 const tracer = provider.getTracer('application');
 
@@ -27,8 +28,9 @@ async function heap() {
 
 async function assertFlat(t, request) {
   const serve = async (count) => {
-    for (let done = 0; done < count; done += 1) {
-      await tracer.startActiveSpan('request', (span) => request().finally(() => span.end()));
+    for (let done = 0; done < count; done += AT_ONCE) {
+      await Promise.all(Array.from({ length: AT_ONCE },
+        () => tracer.startActiveSpan('request', (span) => request().finally(() => span.end()))));
     }
     return heap();
   };
@@ -45,10 +47,8 @@ const WAYS = {
   'in one block': (t, keys, query) => keys.acquire('app', newKey(), () => assertFlat(t, query)),
 };
 
-for (const [name, serve] of Object.entries(WAYS)) {
-  test(`memory stays flat ${name}`, (t) => {
-    const pool = followOwner(new Pool());
-    t.after(() => pool.end());
-    return serve(t, session(t, { lease: '10m' }), () => pool.query('SELECT $1::text', [newKey()]));
-  });
-}
+test(`memory stays flat ${process.env.WAY}`, (t) => {
+  const pool = followOwner(new Pool()), keys = session(t, { lease: '10m' });
+  t.after(() => pool.end());
+  return WAYS[process.env.WAY](t, keys, () => pool.query('SELECT $1::text', [newKey()]));
+});

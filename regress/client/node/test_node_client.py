@@ -179,6 +179,7 @@ def test_a_transaction_whose_file_is_closed(place, database):
 
 @pytest.mark.long
 @pytest.mark.parametrize("engine", ["postgresql"])
-def test_memory_stays_flat_under_a_tracer(place, database):
-    passes(database, {**place.server.variables(),
+@pytest.mark.parametrize("way", ["without an owner", "with a key for each request", "in one block"])
+def test_memory_stays_flat_under_a_tracer(place, database, way):
+    passes(database, {**place.server.variables(), "WAY": way,
                       "PGDATABASE": conninfo_to_dict(place[1])["dbname"]}, ["memory"])
