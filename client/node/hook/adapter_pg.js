@@ -159,9 +159,10 @@ class HookedClient {
 
 /** @param {any} Client */
 function requireSupport(Client) {
-  // A client does not tell its version. `ref` came with 8.7, and pg-native lacks the other method.
-  const { ref, getStartupConf } = Client?.prototype ?? {};
-  if (ref && getStartupConf) return;
+  // A client does not tell its version. Before pg had the field `_ended`, its `end` never returned
+  // after the hook had cut the connection. pg-native lacks `getStartupConf`.
+  const { getTransactionStatus, getStartupConf } = Client?.prototype ?? {};
+  if (getStartupConf && (getTransactionStatus || '_ended' in new Client())) return;
   throw new SetupError('followOwner needs pg 8.11 or later, without pg-native; upgrade pg, or use'
     + ' owner.assertOn');
 }
