@@ -23,7 +23,7 @@ PICTURES = (".svg", ".png")
 LONGEST_HIGHLIGHTED = 100_000  # characters; fence.sql would take seconds to build and to show
 # A page's weight in the search, by the first pattern that fits. The search prefers rare words:
 # unweighted, it would rank fence_assert_shard above fence_assert.
-WEIGHTS = {r"docs/guide/(leases|stalls)": 2.5,
+WEIGHTS = {r"docs/guide/(leaders|stalls)": 2.5,
            r"docs/\w+/(shards?|locks|delegation|citus)\.": 0.5,
            r"docs/reference/(python|node|go|java|cpp)\.": 0.5,
            r"docs/(guide|reference)/": 1.5,
@@ -92,8 +92,9 @@ def on_files(files: Any, config: Any) -> None:
         if path in files.src_uris or path.startswith("..") or not (TOP / path).exists():
             continue
         for file in files_for(path, config):
-            file.inclusion = (InclusionLevel.INCLUDED if path in manual
-                              else InclusionLevel.NOT_IN_NAV)
+            # The internals are for contributors, and their own index leads to them.
+            is_listed = path in manual and not path.startswith("docs/internals/")
+            file.inclusion = InclusionLevel.INCLUDED if is_listed else InclusionLevel.NOT_IN_NAV
             files.append(file)
         if path.endswith(".md") or (TOP / path).is_dir():
             waiting += [os.path.relpath((TOP / path).parent / link, TOP)

@@ -46,105 +46,86 @@ plugins:
       # The prefix of fence.failover_wait is dropped, or it would match every function's name.
       separator: '\bfence\.(?=[a-z]+_)|[\s\-,:;!?=*|/"''`()\[\]{}]+|\.(?!\d)|&[lg]t;'
 
-# The common path comes first.
 nav:
   - Home: README.md
-  - All pages: docs/README.md
   - Tutorial: docs/tutorial.md
   - docs/concepts.md
-  - Guides:
-      - docs/guide/programs.md
+  - All pages: docs/README.md
+  - In SQL:
+      - docs/guide/oplog.md
       - docs/guide/leases.md
-      - docs/guide/stalls.md
-      - docs/guide/scheduled.md
-      - docs/guide/queues.md
       - docs/guide/protect.md
+      - docs/guide/locks.md
+      - docs/guide/shards.md
+      - docs/guide/drivers.md
+  - In a program:
+      - docs/guide/queues.md
+      - docs/guide/scheduled.md
+      - docs/guide/leaders.md
+      - docs/guide/current-owner.md
+      - docs/guide/stalls.md
       - docs/guide/fleets.md
       - docs/guide/testing.md
-      - docs/guide/oplog.md
       - examples/recipes/README.md
       - Examples:
           - PostgreSQL: examples/postgresql/README.md
           - SQLite: examples/sqlite/README.md
           - C++: examples/cpp/README.md
-  - Frameworks:
+  - Your stack:
+      - docs/guide/python.md
       - docs/guide/django.md
       - docs/guide/fastapi.md
+      - docs/guide/node.md
       - docs/guide/nestjs.md
       - docs/guide/fastify.md
       - docs/guide/spring.md
-      - docs/guide/current-owner.md
-      - docs/guide/web-servers.md
-  - Clients:
-      - docs/guide/python.md
-      - docs/guide/node.md
       - docs/guide/go.md
       - docs/guide/cpp.md
-      - docs/guide/drivers.md
-      - docs/guide/writing-a-client.md
   - Production:
-      - docs/operations/production.md
-      - docs/operations/troubleshooting.md
-      - docs/operations/managed.md
       - docs/operations/install.md
+      - docs/operations/managed.md
+      - docs/operations/production.md
       - docs/operations/monitoring.md
-      - docs/operations/jobs.md
-      - docs/guide/sweeping.md
+      - docs/operations/troubleshooting.md
       - docs/operations/privileges.md
-      - docs/operations/poolers.md
       - docs/operations/failover.md
       - docs/operations/backup.md
-      - docs/operations/schema-tools.md
-      - docs/operations/tools.md
-      - docs/operations/supabase.md
       - docs/operations/upgrade.md
       - CHANGELOG.md
-  - Choosing:
-      - docs/comparison.md
+      - docs/guide/sweeping.md
+      - Other tools:
+          - docs/operations/poolers.md
+          - docs/operations/schema-tools.md
+          - docs/operations/tools.md
+          - docs/operations/supabase.md
+          - docs/operations/citus.md
+  - Reference:
+      - SQL:
+          - Overview: docs/reference/README.md
+          - docs/reference/oplog.md
+          - docs/reference/lease.md
+          - docs/reference/protect.md
+          - docs/reference/delegation.md
+          - docs/reference/shard.md
+          - docs/reference/admin.md
+          - docs/reference/diagnose.md
+          - docs/reference/settings.md
+      - Clients:
+          - docs/reference/clients.md
+          - docs/reference/python.md
+          - docs/reference/node.md
+          - docs/reference/go.md
+          - docs/reference/java.md
+          - docs/reference/cpp.md
+      - docs/reference/cli.md
+      - docs/reference/errors.md
       - docs/guarantees.md
       - docs/limits.md
       - docs/support.md
+      - docs/comparison.md
       - docs/performance.md
       - docs/recovery.md
-  - Reference:
-      - Overview: docs/reference/README.md
-      - docs/reference/errors.md
-      - docs/reference/lease.md
-      - docs/reference/protect.md
-      - docs/reference/oplog.md
-      - docs/reference/admin.md
-      - docs/reference/diagnose.md
-      - docs/reference/settings.md
-      - docs/reference/cli.md
-      - docs/reference/python.md
-      - docs/reference/node.md
-      - docs/reference/go.md
-      - docs/reference/java.md
-      - docs/reference/cpp.md
-  - Advanced:
-      - docs/guide/shards.md
-      - Reference of shard spaces: docs/reference/shard.md
-      - docs/guide/locks.md
-      - Reference of record locks: docs/reference/delegation.md
-      - docs/operations/citus.md
-  - Internals:
-      - Overview: docs/internals/README.md
-      - docs/internals/architecture.md
-      - docs/internals/commit-check.md
-      - docs/internals/sql-edition.md
-      - docs/internals/locks.md
-      - docs/internals/eviction.md
-      - docs/internals/leases.md
-      - docs/internals/lineage.md
-      - docs/internals/sqlite.md
-      - docs/internals/protected-tables.md
-      - docs/internals/shards-and-record-locks.md
-      - docs/internals/storage.md
-      - docs/internals/file-format.md
-      - docs/internals/upgrades.md
-      - docs/internals/client-protocol.md
-      - docs/internals/hooks.md
-      - docs/internals/testing.md
-      - docs/internals/decisions.md
+  - For contributors:
       - CONTRIBUTING.md
+      - docs/internals/README.md
       - SECURITY.md
