@@ -56,7 +56,8 @@ def follow_prose(main, tests):
         edit(main / f"shop/{name}.java", "(?=@Configuration)",
              f"@org.springframework.context.annotation.{profile} ")
     old, new = re.search(r"Move them from `(\S+)` to `(\S+)`", guide).groups()
-    edit((main / old).rename(main / new) / "V2__Fence.java", old, new.replace("/", "."))
+    edit((main / old).rename(main / new) / "V2__Fence.java", "package .*;",
+         f"package {new.replace('/', '.')};")
     edit(tests / "BillingTest.java", "(?=@SpringBootTest)", re.search(r"(?m)^@Sql.*\n", guide)[0])
     edit(tests / "BillingTest.java", "package shop;",
          r"\g<0>" + "".join(f"import {one};" for one in IMPORTS["OrdersTest"]))
