@@ -66,7 +66,8 @@ with fencedb.follow_owner(psycopg_pool.ConnectionPool(sys.argv[1], min_size=1, o
     for count in counts:
         for sent in range(sent + 1, int(count) + 1):
             application(RequestFactory().get(f"/{sent}").environ, lambda *_: None).close()
-        gc.collect()
+            if sent % 100 == 0:  # Only a full collection frees the library's discarded classes.
+                gc.collect()
         resident_kb = pathlib.Path("/proc/self/status").read_text().split("VmRSS:")[1].split()[0]
         print(json.dumps([sys.getallocatedblocks(), int(resident_kb)]))
 """
