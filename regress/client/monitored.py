@@ -32,7 +32,8 @@ class Site:
     def __init__(self, server, folder, jobs=JOBS):
         self.server, self.folder = server, folder
         self.is_sql_edition = isinstance(server, SqlServer)
-        role, *grants = (sql for _, sql, _ in statements(RUNBOOK, "PostgreSQL"))
+        role, *grants = (sql for _, sql, _ in statements(RUNBOOK, "PostgreSQL")
+                         if re.search("prometheus|fence_watched", sql))
         server.sql(role)
         dsn = server.dsn(user=INSTALLER) if self.is_sql_edition else server.dsn()
         self.database = open_database(("postgresql", dsn))

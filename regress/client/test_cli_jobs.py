@@ -1,4 +1,4 @@
-"""Jobs in `fence status`, and the SQL of docs/operations/jobs.md as it is printed."""
+"""Jobs in `fence status`, and the repair of a tick in docs/operations/monitoring.md."""
 import re
 import time
 from datetime import datetime, timezone
@@ -19,9 +19,10 @@ class Jobs:
 
     def __init__(self, database):
         self.database = database
-        self.query, *self.repair = [sql for _, sql, _ in manual.statements(
-            variant.TOP / "docs/operations/jobs.md",
-            "SQLite" if database.is_sqlite else "PostgreSQL")]
+        _overdue, *self.repair = [sql for _, sql, _ in manual.statements(
+            variant.TOP / "docs/operations/monitoring.md",
+            "SQLite" if database.is_sqlite else "PostgreSQL")
+            if not re.search("prometheus|fence_watched", sql)]
 
     def begin(self, key, tick, label="host"):
         """Returns the function that ends the run."""
@@ -38,19 +39,13 @@ class Jobs:
         return end
 
     def shown(self, *columns):
-        """Also holds the printed query to the same rows."""
+        """Also holds each job's last success to the stored value."""
         jobs = answer("status")["jobs"]
-        cursor = self.database.connection.execute(self.query)
-        assert [column[0] for column in cursor.description] == list(jobs[0])[:-1]
-        assert sorted((ns, key, success and int(success), tick, label, moment(since), bool(failed))
-                      for ns, key, success, tick, label, since, failed in cursor) == sorted(
-            tuple((job | {"running_since": moment(job["running_since"])}).values())[:-1]
-            for job in jobs)
+        stored = self.database.connection.execute(
+            "SELECT key, value FROM fenced_values WHERE name = 'fence.finished'")
+        assert {key: int(bytes(value)) for key, value in stored} == {
+            job["key"]: job["success_ms"] for job in jobs if job["success_ms"] is not None}
         return [tuple(job[column] for column in columns) for job in jobs]
-
-
-def moment(value):
-    return datetime.fromisoformat(value) if isinstance(value, str) else value
 
 
 @pytest.fixture(name="jobs")

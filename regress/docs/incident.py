@@ -2,7 +2,7 @@
 
 A ```text block is a list of messages, or the output of the block before it. A message can follow
 labels and two spaces, which say who prints it; without one, every client does. The first line of a
-```pgsql block names its role, and perhaps its edition.
+```pgsql block may name its role, and its edition. Otherwise the application's role runs it.
 
 The clients are the actors of regress/client/scenes/README.md. The page calls their namespace cron.
 """
@@ -13,7 +13,6 @@ import re
 import subprocess
 import sys
 
-import fenced_file
 import psycopg
 import pytest
 import transcript
@@ -32,8 +31,7 @@ CLIENTS = "Python", "Node", "Go", "fence run"
 EDITIONS = "SQL edition", "Extension"
 FENCE = variant.built("client/fence")
 # The page shows an example of these columns' values.
-VARYING = {"pid", "blocked_pid", "at", "since", "xact_start", "last_success", "last_start",
-           "remaining_ms", "lease_ms", "silent_ms"}
+VARYING = {"pid", "at", "since", "silent_ms"}
 # Every insert also locks the one row of `total`, for which a successor can then wait.
 TABLES = """
     CREATE TABLE work(key text NOT NULL, epoch bigint, note text);
@@ -119,10 +117,10 @@ class Incident(contextlib.ExitStack):
     def runs(self, check=True, **variables):
         """Runs the next block in psql, unless it is for the other edition."""
         sql = self.take("pgsql")
-        who, edition = re.match(r"-- As (.*?)(?:, on the (.*))?\n", sql).groups()
+        who, edition = re.match(r"(?:-- As (.*?)(?:, on the (.*))?\n)?", sql).groups()
         if edition and edition.lower() != self.edition.lower():
             return None
-        user = {"the application's role": APP, "the installer": self.installer,
+        user = {None: APP, "the installer": self.installer, "the table's owner": self.installer,
                 "a superuser": "postgres", "the role batch": "batch"}[who]
         for example, pid in self.pids.items():
             sql = sql.replace(example, pid)
@@ -148,10 +146,16 @@ class Incident(contextlib.ExitStack):
                     self.pids[example] = value
         return dict(zip(*found[:2])) if found[1:] else None
 
-    def asks_sqlite(self):
-        """Runs the next block on the file, and returns a line for each row."""
-        with contextlib.closing(fenced_file.connect(self.address["dbname"])) as db:
-            return [" ".join(row) for row in db.execute(self.take("sql"))]
+    def turns_to(self, heading, key="leader"):
+        """Follows a link: that entry's blocks come next."""
+        self.unread[:0] = [(language, body.replace("leader", key))
+                           for language, body in blocks(heading)]
+
+    def first_command(self, number, *columns):
+        """These columns of each row that one of the first commands prints."""
+        self.unread.insert(0, blocks("First commands")[2 * (number - 1)])
+        names, *rows = cells(self.runs())
+        return [tuple(row[names.index(column)] for column in columns) for row in rows]
 
     def types(self):
         """Runs the next block in a shell."""

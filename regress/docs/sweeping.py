@@ -8,6 +8,8 @@ import variant
 from pgserver import url_of
 from program import LONGEST, wait_until
 
+GUIDE = transcript.TOP / "docs/guide/sweeping.md"
+
 
 def url_for(db):
     """Of a connection of psycopg or sqlite3."""
@@ -18,8 +20,12 @@ def url_for(db):
 
 
 def check_sweep(page, namespace, db):
-    """As printed, the line spares the keys, which are young. With no age, it removes them all."""
+    """As printed, the line spares the keys, which are young. With no age, it removes them all.
+    A page without a line of its own gets that of the guide, to which it must link."""
     text = (transcript.TOP / page).read_text(encoding="utf-8")
+    if f"fence sweep {namespace} " not in text:
+        assert GUIDE.name in text
+        text = GUIDE.read_text(encoding="utf-8").replace("sweep wallets", f"sweep {namespace}")
     line, = set(re.findall(rf"fence (sweep {namespace} [^`\n]+)", text))
     command = variant.built("client/fence"), "--json", "--url", url_for(db)
 

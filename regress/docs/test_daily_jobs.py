@@ -1,4 +1,4 @@
-"""A daily job runs when the README and docs/guide/scheduled.md say that it does."""
+"""A daily job runs when the README, scheduled.md and monitoring.md say that it does."""
 import contextlib
 import datetime
 import itertools
@@ -14,7 +14,6 @@ import pytest
 import readme_leader
 import transcript
 import variant
-from docs.guide_project import blocks
 from pgserver import Server
 from program import LONGEST, wait_until
 
@@ -113,6 +112,13 @@ def report(schedule: str, key: str = "report") -> str:
     return f"fence run {schedule} --no-wait --skip-status 0 cron {key} -- ./make-report"
 
 
+def monitoring(language: str) -> list[str]:
+    """The blocks about a job that is run or paused by hand."""
+    page = (transcript.TOP / "docs/operations/monitoring.md").read_text(encoding="utf-8")
+    section = page.partition("### Running a job now")[2]
+    return [body for found, body in transcript.BLOCK.findall(section) if found == language]
+
+
 INTERVAL, TICK, NEXT_TICK = "--min-interval 22h", "--tick 2021-01-31", "--tick 2021-02-01"
 
 
@@ -129,7 +135,7 @@ def test_a_job_that_moves_from_an_interval_to_a_tick_is_repeated_unless_it_has_b
 
 @pytest.mark.parametrize("schedule", [INTERVAL, TICK], ids=["interval", "tick"])
 def test_a_job_that_is_done_runs_now(shell, schedule):
-    now, _ = blocks("scheduled", "sh")
+    now, _ = monitoring("sh")
 
     assert [shell(line) for line in (report(schedule), now, report(schedule))] == [
         "ran\n", "ran\n", ""]
@@ -141,14 +147,14 @@ def test_a_job_that_is_done_runs_now(shell, schedule):
 def test_the_readmes_job_runs_now(shell, page_server, tmp_path):
     page_server.sql("CREATE TABLE invoice(cents bigint);"
                     " SELECT fence.fence_protect('invoice', 'app', key => 'billing')")
-    now, = (block for block in blocks("scheduled", "python") if "billing.py" in block)
+    now, = monitoring("python")
 
     assert shell(f"{sys.executable} {readme_job(tmp_path, LAST_LINE + now)}") == "ran\n"
     assert page_server.sql("SELECT count(*) FROM invoice") == "2"
 
 
 def test_a_paused_job_stays_due(shell, variables, start):
-    _, pause = blocks("scheduled", "sh")
+    _, pause = monitoring("sh")
     assert shell(report(TICK)) == "ran\n"
     holder = start("sh", "-c", f"exec {pause}", environment=variables)
     wait_until(lambda: "paused" in shell("fence status cron"))

@@ -19,13 +19,14 @@ AVOIDED = re.compile(r"\b(anew|mends?|dooms|bare calls?|lapse[sd]?|under way|hol
 # test_troubleshooting.py, test_several_hosts.py, test_django_guide.py, test_fastapi_guide.py,
 # test_node_frameworks.py, test_spring_guide.py.
 RUN_ELSEWHERE = {"cpp.md": {"cpp", "console"}, "cli.md": {"console"}, "go.md": {"go"},
-                 "tutorial.md": {"python"}, "testing.md": {"js", "yaml"},
+                 "tutorial.md": {"python"}, "testing.md": {"js", "python", "yaml"},
+                 "stalls.md": {"python"},
                  "schema-tools.md": {"python", "ruby", "yaml"}, "supabase.md": {"pgsql"},
-                 "troubleshooting.md": {"pgsql"}, "production.md": {"go"},
+                 "troubleshooting.md": {"pgsql"}, "failover.md": {"go"},
                  "monitoring.md": {"pgsql"},  # through client/monitored.py
-                 "django.md": {"python"}, "fastapi.md": {"python", "pgsql"},
-                 "nestjs.md": {"diff", "ts", "pgsql"}, "fastify.md": {"diff", "ts", "pgsql"},
-                 "spring.md": {"diff", "java", "pgsql", "properties", "xml"}}
+                 "django.md": {"python"}, "fastapi.md": {"python"},
+                 "nestjs.md": {"diff", "ts"}, "fastify.md": {"diff", "ts"},
+                 "spring.md": {"diff", "java", "properties", "xml"}}
 
 
 def each(pages):

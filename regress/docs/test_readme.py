@@ -1,4 +1,4 @@
-"""The README, the programs without a framework and the checklist show what really happens."""
+"""The README, the guides' whole programs and the checklist show what really happens."""
 import contextlib
 import json
 import os
@@ -121,15 +121,11 @@ def test_a_driver_loads_the_library_by_the_path_of_the_set_up(monkeypatch):
         assert db.execute("SELECT count(*) FROM oplog_entries").fetchall() == [(0,)]
 
 
-@pytest.mark.parametrize("name, page", [
-    pytest.param("billing.py", README, marks=pytest.mark.newest, id="billing.py"),
-    pytest.param("billing.mjs", readme_leader.PROGRAMS, id="billing.mjs")])
-def test_the_job_writes_its_protected_table_once(name, page, start, tmp_path):
-    if name.endswith(".mjs"):
-        node_modules.link_modules(tmp_path)
+@pytest.mark.newest
+def test_the_job_writes_its_protected_table_once(start, tmp_path):
     with server_after(README, "sql") as server:
         for outcome in "ran", "skipped":
-            job = start_as_app(start, server, readme_leader.save(name, tmp_path, page))
+            job = start_as_app(start, server, readme_leader.save("billing.py", tmp_path, README))
             assert (job.process.wait(LONGEST), job.said().split()[-1]) == (0, outcome), job.said()
 
         assert server.sql("SELECT count(*) FROM invoice") == "1"
@@ -139,7 +135,7 @@ def test_the_job_writes_its_protected_table_once(name, page, start, tmp_path):
 
 @pytest.mark.newest(also="debian")
 def test_the_program_without_a_client_is_refused_and_releases_its_key(set_up, run):
-    shown, = blocks("programs", "text")
+    shown, = blocks("drivers", "text")
     program = run("pay.py")
 
     assert program.process.wait(LONGEST) == 0 and transcript.shows(shown, program.said())
@@ -176,11 +172,19 @@ def test_the_leader_resumes_behind_a_first_host_that_drops_all_packets(start, tm
         leader.kill()
 
 
-def test_the_scheduled_job_runs_on_one_of_three_hosts(run):
-    hosts = [run("nightly.py") for _ in range(3)]
+def test_the_scheduled_job_runs_on_one_of_three_hosts(set_up, run, tmp_path):
+    """Each language runs the job on one edition, and the other language then skips it."""
+    first, later = ("mjs", "py") if isinstance(set_up, SqlServer) else ("py", "mjs")
+    node_modules.link_modules(tmp_path)
 
-    assert [host.process.wait(LONGEST) for host in hosts] == [0, 0, 0]
-    assert sorted(host.said().split()[-1] for host in hosts) == ["ran", "skipped", "skipped"]
+    def outcomes(suffix, count):
+        hosts = [run(f"nightly.{suffix}") for _ in range(count)]
+        assert [host.process.wait(LONGEST) for host in hosts] == [0] * count, hosts[0].said()
+        return sorted(host.said().split()[-1] for host in hosts)
+
+    assert outcomes(first, 3) == ["ran", "skipped", "skipped"]
+    assert outcomes(later, 1) == ["skipped"]
+    assert set_up.sql("SELECT count(*) FROM report") == "1"
 
 
 def test_the_fleet_waits_for_the_database_and_hands_its_shards_on(set_up, run):
@@ -201,7 +205,7 @@ def test_the_fleet_waits_for_the_database_and_hands_its_shards_on(set_up, run):
 
 @pytest.mark.parametrize("edition", ["extension", "sql"])
 def test_the_checklist_satisfies_the_doctor_and_counts_the_connections(edition, start):
-    page = CHECKLIST.read_text(encoding="utf-8")
+    page = CHECKLIST.with_name("poolers.md").read_text(encoding="utf-8")
     keepalives, = re.findall(r"`(keepalives_idle=.*?)`", page)
     stated, = re.findall(r"^\| `fence run` \| (\d+) \|$", page, re.M)
     with server_after(CHECKLIST, edition) as server:

@@ -83,7 +83,7 @@ def crontab():
 
 
 def program():
-    return Recipe({"report.py": block("def report")}, block("CREATE TABLE report"))
+    return Recipe({"nightly.py": block("def report")}, block("CREATE TABLE report"))
 
 
 def apscheduler():
@@ -92,14 +92,6 @@ def apscheduler():
     return program()._replace(files={
         "scheduler.py": "import logging; logging.basicConfig(level='INFO')\n" + scheduler,
         **program().files})
-
-
-def nightly():
-    """Its only work is to print, so that must write the row."""
-    return Recipe({"nightly.py": """def print(word):
-    if word == "ran":
-        psycopg.connect(autocommit=True).execute("INSERT INTO report VALUES ('epoch')")
-""" + block("# nightly.py", GUIDE.with_name("programs.md"))})
 
 
 def billing():
@@ -139,7 +131,7 @@ def has_succeeded(host):
                  marks={(crontab, "hangs"): [],
                         (apscheduler, "fails"): pytest.mark.newest(also="debian")}
                  .get((make, fault), pytest.mark.long))
-    for make in (crontab, program, apscheduler, nightly, billing)
+    for make in (crontab, program, apscheduler, billing)
     for fault in ("hangs", "fails", "is killed")])
 def test_one_of_two_other_hosts_repeats_the_run(page_server, deploy, make, fault):
     recipe = make()
@@ -164,7 +156,7 @@ def test_one_of_two_other_hosts_repeats_the_run(page_server, deploy, make, fault
 
 @pytest.mark.long
 @pytest.mark.parametrize("make, name, write", [
-    (program, "report.py", "db.execute("), (apscheduler, "report.py", "db.execute("),
+    (program, "nightly.py", "db.execute("), (apscheduler, "nightly.py", "db.execute("),
     (billing, "charge.py", "db.cursor(")], ids=["program", "apscheduler", "billing"])
 def test_a_run_that_hangs_between_statements_is_repeated(page_server, deploy, make, name, write):
     """APScheduler needs no second host for that."""
@@ -250,7 +242,8 @@ def test_pg_cron_repeats_the_run_of_the_second_day(kind, workers, fault):
 
 @pytest.mark.parametrize("engine", ENGINES)
 def test_a_success_that_is_old_or_in_the_future_is_overdue(engine, request, tmp_path):
-    *_, (_, query, _) = statements(GUIDE, engine)
+    query, = (sql for _, sql, _ in statements(
+        transcript.TOP / "docs/operations/monitoring.md", engine) if "fence.finished" in sql)
     with contextlib.closing(connect(engine, request, tmp_path)) as db:
         now_ms = int(time.time() * 1000)
         for key, hours_ago in {"fresh": 0, "in time": 25, "old": 27, "ahead": -1,

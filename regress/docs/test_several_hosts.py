@@ -1,4 +1,4 @@
-"""The checklist's URLs and the failover page's HAProxy find the primary, as they are printed."""
+"""The failover page's URLs and its HAProxy find the primary, as they are printed."""
 import contextlib
 import os
 import pwd
@@ -26,8 +26,7 @@ from silent_host import SilentHost
 pytestmark = pytest.mark.long
 
 HERE = Path(__file__).with_name("several_hosts")
-CHECKLIST, FAILOVER = ((transcript.TOP / "docs/operations" / name).read_text(encoding="utf-8")
-                       for name in ("production.md", "failover.md"))
+FAILOVER = (transcript.TOP / "docs/operations/failover.md").read_text(encoding="utf-8")
 HAPROXY = shutil.which("haproxy") or shutil.which("haproxy", path="/usr/sbin")
 
 
@@ -64,7 +63,7 @@ def primary_and_bad_hosts():
 
 
 def printed_url(driver, first, second):
-    url, = (url for drivers, url in re.findall(r"^\| (.*?) \| `(\S+://\S+)`", CHECKLIST, re.M)
+    url, = (url for drivers, url in re.findall(r"^\| (.*?) \| `(\S+://\S+)`", FAILOVER, re.M)
             if driver in drivers)
     return re.sub(r"db[12]", LOOPBACK, url).replace("/shop", f"/{DATABASE}").replace(
         "5432", "{}").format(first, second)
@@ -76,7 +75,7 @@ def go_source(opening, *imports):
 
 
 def with_pgx_4(folder):
-    opening, = (body for kind, body in transcript.BLOCK.findall(CHECKLIST) if kind == "go")
+    opening, = (body for kind, body in transcript.BLOCK.findall(FAILOVER) if kind == "go")
     (folder / "main.go").write_text(go_source(
         opening, '"net"', '"github.com/jackc/pgx/v4"', '"github.com/jackc/pgx/v4/stdlib"'))
     with variant.locked("go"):

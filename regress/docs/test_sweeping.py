@@ -12,7 +12,7 @@ from pgserver import Server
 from program import wait_until
 from sql_edition import SqlServer
 
-GUIDE, CHECKLIST = "docs/guide/sweeping.md", "docs/operations/production.md"
+GUIDE = "docs/guide/sweeping.md"
 
 
 def cron_job(page):
@@ -20,14 +20,12 @@ def cron_job(page):
     return next(body for _, body in transcript.BLOCK.findall(text) if "cron.schedule" in body)
 
 
-@pytest.mark.parametrize("page, engine", [
-    ("docs/guide/leases.md", "PostgreSQL"), ("docs/guide/leases.md", "SQLite"),
-    (GUIDE, "SQLite"), (CHECKLIST, "SQLite")])
-def test_a_lock_for_one_transaction(page, engine, request, tmp_path):
+@pytest.mark.parametrize("engine", ["PostgreSQL", "SQLite"])
+def test_a_lock_for_one_transaction(engine, request, tmp_path):
     with closing(connect(engine, request, tmp_path)) as db:
         for _, sql, _ in statements(transcript.TOP / "docs/guide/leases.md", engine):
             run(db, sql)
-        check_sweep(page, "wallets", db)
+        check_sweep(GUIDE, "wallets", db)
 
 
 def test_both_kinds_of_queue(page_server, tmp_path):
@@ -37,10 +35,11 @@ def test_both_kinds_of_queue(page_server, tmp_path):
             db.execute(sql)
         handler, = psql_session.sessions(page)
         psql_session.run_python(handler, page_server, tmp_path)
-        assert set(db.execute("SELECT key FROM fence.oplog_status")) == {("7",), ("8",)}
+        assert set(db.execute("SELECT key FROM fence.oplog_status")) == {("17",), ("8",)}
 
-        check_sweep(page, "jobs", db)
-    assert "stored" not in psql_session.run_python(handler, page_server, tmp_path)
+        for namespace in "orders", "jobs":
+            check_sweep(page, namespace, db)
+    assert psql_session.run_python(handler, page_server, tmp_path) == "already stored\n" * 2
 
 
 @pytest.mark.long(but="SqlServer")

@@ -5,9 +5,11 @@ import re
 import subprocess
 import sys
 
+import fenced_file
 import pytest
 import transcript
 from docs.incident import CASES, CLIENTS, EDITIONS, ENTRIES, FENCE, PAGE, blocks, entry, messages
+from manual import statements
 from pgserver import Server
 from program import LONGEST, wait_until
 from sql_edition import APP, EVICTS, INSTALLER, SqlServer
@@ -18,6 +20,8 @@ ASSERT = "BEGIN; SELECT fence.fence_assert('scene', 'leader', {epoch}, '{writer}
 INSERT = "INSERT INTO work VALUES ('leader', 0, 'plain');"
 SHORT = 3000  # a lease that expires soon, and that a busy machine still renews
 LONG = pytest.mark.long
+OPERATIONS = transcript.TOP / "docs/operations"
+CANDIDATES, HISTORY, CAPABILITIES = 1, 2, 3  # the first commands
 
 
 @pytest.fixture(name="servers", scope="module")
@@ -38,7 +42,7 @@ def start_servers():
 
 
 def test_every_block_and_every_clients_message_has_a_case():
-    assert set(CASES) == {heading for heading in ENTRIES if blocks(heading)}
+    assert {heading for heading in ENTRIES if blocks(heading)} <= set(CASES) <= set(ENTRIES)
     for heading, cases in CASES.items():
         labels = {label for language, body in blocks(heading) if language == "text"
                   for labels, _ in messages(body) for label in labels}
@@ -79,7 +83,7 @@ def test_no_candidate(it):
     it.works("web-1")
     leader.kill()
     it.await_candidates(0)
-    it.diagnoses()
+    assert it.first_command(HISTORY, "label", "cause") == [("web-1", "expired")]
     it.lead("web-2")
     it.works("web-2")
 
@@ -91,9 +95,19 @@ def test_a_dead_owner(it):
     leader.kill()
     it.sees(it.lead("web-2", EVENTS="1"),
             it.error_of("SELECT fence.fence_acquire('scene', 'leader')"))
-    left = int(it.diagnoses()["remaining_ms"])
+    left = int(it.runs().split()[-1])
     wait_until(lambda: it.ask("SELECT remaining_ms FROM fence.fence_leases") < left)
     assert not it.has_written("web-2")
+    it.turns_to("Forcing a handover")
+    it.runs()
+    it.works("web-2")
+
+
+@entry("Forcing a handover")
+def test_a_handover(it):
+    it.acquire()
+    it.lead("web-2")
+    it.await_candidates(2)
     cure = it.unread[0][1]
     it.runs()
     it.works("web-2")
@@ -108,7 +122,8 @@ def test_hung_work(it):
     it.lead("web-2")
     wait_until(lambda: "progress" in leader.said(), 2 * LONGEST)
     it.sees(leader)
-    it.diagnoses()
+    assert it.first_command(CANDIDATES, "label", "epoch") == [("web-1", "1"), ("web-2", "")]
+    it.turns_to("Forcing a handover")
     it.runs()
     it.works("web-2")
 
@@ -120,7 +135,7 @@ def test_stuck_work(it):
     leader.order("h hang leader deaf")
     it.sees(leader)
     leader.wait_until_it_says("o error refused")
-    it.diagnoses()
+    assert it.first_command(CANDIDATES, "label") == []
     it.lead("web-2")
     it.works("web-2")
 
@@ -132,7 +147,7 @@ def test_an_uncommitted_acquire(it):
     paused.execute("BEGIN; SELECT fence.fence_acquire('scene', 'leader', 100)")
     it.sees(it.lead("web-2", EVENTS="1"))
     it.pids["4711"] = re.findall(r"cannot evict process (\d+)", it.server.log())[-1]
-    it.diagnoses()
+    assert it.ask(f"SELECT usename FROM pg_stat_activity WHERE pid = {it.pids['4711']}") == "batch"
     assert not it.has_written("web-2")
     it.runs()
     it.works("web-2")
@@ -152,7 +167,10 @@ signal.pause()""", it.address["dbname"])
     successor, other = it.act("web-2", "lead leader quiet", BUSY_MS="1000", EVENTS="1"), lock()
     other.process.wait(LONGEST)
     it.sees(successor, other.said())
-    answers, shown = it.asks_sqlite() + it.types().splitlines(), it.take("text").strip()
+    with contextlib.closing(fenced_file.connect(it.address["dbname"])) as db:
+        findings = [" ".join(row) for row in db.execute(
+            "SELECT object, problem FROM fence_doctor()")]
+    answers, shown = findings + it.types().splitlines(), it.take("text").strip()
     row, line = (one for one in answers if transcript.shows(shown, one))
     assert str(paused.process.pid) in row and str(paused.process.pid) in line
     paused.kill()
@@ -207,12 +225,13 @@ def test_a_missing_assertion(it):
     errors.append(it.error_of(INSERT, db))
     error, = {one.splitlines()[0] for one in errors}
     it.sees(error=error)
-    it.diagnoses()
-    it.runs(**owner)
-    assert it.has_written("asserted")
+    assert it.ask("SELECT key_columns::text FROM fence.fence_protected") == "{key}"
+    it.ask(ASSERT.format(**owner) + INSERT + "COMMIT")
+    assert it.has_written("plain")
+    warn = it.unread[0][1]
     it.runs()
     db.execute(INSERT)
-    it.runs()
+    it.ask(warn.replace("'warn'", "'refuse'"), it.installer)
     assert error in it.error_of(INSERT)
 
 
@@ -222,7 +241,6 @@ def test_a_migration(it):
     db = it.connect(it.installer)
     assert "has not asserted" in it.error_of("UPDATE work SET note = ''", db)
     it.sees(error=it.error_of("TRUNCATE work", db))
-    assert it.diagnoses()["owner"] == it.installer
     it.runs()
     assert it.has_written("corrected")
 
@@ -237,8 +255,7 @@ def set_failover_wait(it, ms):
 @entry("New leases wait for a minute", CLIENTS)
 def test_the_wait_after_a_failover(it):
     it.fail_over()
-    it.sees(it.lead("web-2"))
-    it.diagnoses()
+    it.sees(it.lead("web-2"), it.error_of("SELECT fence.fence_acquire('scene', 'leader')"))
     it.runs()
     it.runs()
     it.works("web-2")  # gives up after half of that minute
@@ -251,7 +268,7 @@ def test_a_standby(it):
     address.symlink_to(f".s.PGSQL.{standby.port}")
     it.address["port"] = f"1{standby.port}"
     it.sees(it.lead("web-2"), it.error_of("SELECT fence.fence_acquire('scene', 'leader')"))
-    it.diagnoses()
+    assert it.first_command(CAPABILITIES, "standby") == [("t",)]
     address.unlink()
     address.symlink_to(f".s.PGSQL.{it.server.port}")
     if it.client == "fence run":
@@ -265,18 +282,21 @@ def test_an_epoch_from_before_the_failover(it):
     owner = it.acquire()
     it.fail_over()
     it.sees(error=it.error_of(ASSERT.format(**owner)))
-    it.diagnoses()
-    epoch, writer = re.search(r'"epoch": "(\d{16})", "writer": "(.*?)"', it.runs(**owner)).groups()
-    it.ask(ASSERT.format(epoch=epoch, writer=writer) + INSERT + "COMMIT")
+    it.ask("SELECT fence.fence_release('scene', 'leader', {epoch}, '{writer}')".format(**owner))
+    owner = it.ask("SELECT fence.fence_acquire('scene', 'leader', wait_ms => 90000)")
+    assert len(owner["epoch"]) == 16
+    it.ask(ASSERT.format(**owner) + INSERT + "COMMIT")
     assert it.has_written("plain")
 
 
-@entry("Owners get ZF007 after a planned switchover", first=LONG)
+@entry("Work stops after a failover", first=LONG)
 def test_a_switchover(it):
     write = ASSERT.format(**it.acquire()) + INSERT + "COMMIT"
     it.fail_over()
-    it.sees(error=it.error_of(write))
-    it.runs()
+    assert "before a failover" in it.error_of(write)
+    accept, = re.findall(r"^SELECT fence.fence_lineage_accept.*",
+                         (OPERATIONS / "failover.md").read_text(encoding="utf-8"), re.M)
+    it.ask(accept, it.installer)
     it.ask(write)
     assert it.has_written("plain") and it.ask("SELECT fence.fence_acquire('scene', 'new')")
 
@@ -297,19 +317,13 @@ def test_a_missing_standby(it):
 
 # ---- A job does not run ------------------------------------------------------------
 
-@entry("A job does not run", ["fence run"])
-def test_the_last_success(it):
-    assert it.job(1).process.wait(LONGEST) == 0
-    assert it.ask(f"""SELECT '{it.diagnoses()["last_success"]}'
-                      BETWEEN now() - interval '5 min' AND now()""")
-
-
 @entry("An earlier run still holds the key", CLIENTS)
 def test_a_hung_run(it):
     it.run("web-1", "report", "--tick", 1, "--", "sleep", 600)
     it.await_candidates(1)
     it.sees(it.job(2))
-    it.diagnoses()
+    assert it.first_command(CANDIDATES, "key", "label", "epoch")[0] == ("report", "web-1", "1")
+    it.turns_to("Forcing a handover", "report")
     it.runs()
     it.job(2).wait_until_it_says("ok ran")
 
@@ -322,7 +336,6 @@ def test_a_skipped_job(it):
     assert command().process.wait(LONGEST) == 0
     it.sees(command() if it.client == "fence run" else
             it.act("web-2", f"job report - {22 * 3_600_000} 0", EVENTS="1"))
-    it.diagnoses()
 
 
 @entry("The stored tick is too high", CLIENTS)
@@ -331,17 +344,17 @@ def test_a_tick_in_milliseconds(it):
     assert wrong.process.wait(LONGEST) == 0
     it.sees(it.job(1767312000))
     it.sees(it.job(20260102))
-    it.diagnoses()
-    it.runs()
+    *_, (_, repair, _) = statements(OPERATIONS / "monitoring.md", "PostgreSQL")
+    it.ask(repair.replace("'cron', 'digest'", "'scene', 'report'"))
     it.job(1767312000).wait_until_it_says("ok ran")
 
 
-@entry("The run fails, or no host starts it", ["fence run"], first=LONG)
+@entry("A job does not run", ["fence run"], first=LONG)
 def test_a_failed_run(it):
     # The history omits a run of less than a second.
     failed = it.run("web-1", "report", "--tick", 1, "--", "sh", "-c", "sleep 1.1; exit 1")
     assert (failed.process.wait(LONGEST), failed.said()) == (1, "")
-    it.diagnoses()
+    assert it.first_command(HISTORY, "label", "cause") == [("web-1", "released")]
     it.job(1).wait_until_it_says("ok ran")
 
 
@@ -360,7 +373,7 @@ def test_an_eviction(it):
     it.lead("web-2")
     it.works("web-2")
     it.sees(error=it.error_of("COMMIT", paused))
-    it.diagnoses()
+    assert it.ask("SELECT evicted FROM fence.fence_history") == 1
     assert not it.has_written("plain")
 
 
@@ -371,8 +384,9 @@ def test_a_timeout(it):
     db.execute(write)
     wait_until(lambda: idle_seconds(it, db) is None)
     it.sees(error=it.error_of("COMMIT", db))
-    it.diagnoses()
-    it.runs()
+    raised, = (sql for _, sql, _ in statements(OPERATIONS / "production.md", "PostgreSQL")
+               if "idle_in_transaction" in sql)
+    it.ask(raised)
     db = it.connect()
     db.execute(write)
     wait_until(lambda: idle_seconds(it, db) > 1)
@@ -389,8 +403,8 @@ def test_a_pause(it):
     it.works("web-2")
     leader.thaw()
     it.sees(leader, it.error_of(ASSERT.format(epoch=1, writer="0" * 31 + "1")))
-    found = it.diagnoses()
-    assert int(found["silent_ms"]) >= int(found["lease_ms"]) == SHORT
+    (label, cause, silent_ms), = it.first_command(HISTORY, "label", "cause", "silent_ms")
+    assert (label, cause) == ("web-1", "expired") and int(silent_ms) >= SHORT
 
 
 @pytest.mark.expects_in_log("fence cannot evict process")  # if the leader is in a transaction
@@ -401,7 +415,7 @@ def test_a_depose(it):
     it.ask("SELECT fence.fence_depose('scene', 'leader')", "batch")
     it.sees(leader)
     assert "ZF003" in leader.said()
-    it.diagnoses()
+    assert it.first_command(HISTORY, "label", "cause", "role") == [("web-1", "deposed", "batch")]
     if it.client == "fence run":
         it.lead("web-1")
     wait_until(lambda: it.ask("SELECT max(epoch) FROM work") > 1)
@@ -415,7 +429,7 @@ def test_a_copy(it):
     it.callback(it.server.sql, "DROP DATABASE restored WITH (FORCE)")
     it.address["dbname"] = "restored"
     it.sees(it.lead("web-1"))
-    it.diagnoses()
+    assert it.first_command(CAPABILITIES, "fencing") == [("false",)]
     it.runs()
     assert "a failover or restore" in it.error_of("SELECT fence.fence_acquire('scene', 'leader')")
     set_failover_wait(it, 0)
@@ -427,7 +441,8 @@ def test_a_copy(it):
 def test_a_missing_grant(it):
     it.sees(it.lead("web-1", user="mailer"),
             it.error_of("SELECT fence.fence_acquire('scene', 'leader')", it.connect("mailer")))
-    it.diagnoses()
+    assert it.ask("SELECT namespace FROM fence.fence_grants WHERE role::text = 'mailer'",
+                  it.installer) == "mail"
     it.runs()
     it.lead("web-2", user="mailer")
     it.works("web-2")
@@ -439,7 +454,6 @@ def test_a_higher_isolation_level(it):
         **it.acquire()))
     it.ask("ALTER ROLE app SET default_transaction_isolation = 'repeatable read'")
     it.sees(error=it.error_of("BEGIN; SELECT fence.fence_acquire('scene', 'leader')"))
-    it.diagnoses()
     writer = re.search(r'"writer": "(.*?)"', it.runs())[1]
     it.ask(ASSERT.format(epoch=2, writer=writer) + INSERT + "COMMIT")
     assert it.has_written("plain")

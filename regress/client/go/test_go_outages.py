@@ -18,8 +18,8 @@ DRIVERS = pytest.mark.parametrize("client", ["go", "go_pgx4", "go_pq"])
 
 
 def leader_on_pgx_4(text, folder):
-    checklist = (variant.TOP / "docs/operations/production.md").read_text()
-    opening, = (body for _, body in transcript.BLOCK.findall(checklist) if "DialFunc" in body)
+    page = (variant.TOP / "docs/operations/failover.md").read_text()
+    opening, = (body for _, body in transcript.BLOCK.findall(page) if "DialFunc" in body)
     (folder / "main.go").write_text(text.replace(
         '_ "github.com/jackc/pgx/v5/stdlib"',
         '"net"; "github.com/jackc/pgx/v4"; "github.com/jackc/pgx/v4/stdlib"').replace(
