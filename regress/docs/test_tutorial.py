@@ -1,58 +1,76 @@
-"""docs/tutorial.md prints what it shows, for a reader who is no superuser."""
+"""docs/tutorial.md prints what it shows: on a server like that of `make pg-start`, and on the SQL
+edition for a reader who is no superuser."""
+import re
 import sys
 
+import pytest
 import readme_leader
 import transcript
+from pgserver import USER, Server
 from program import LONGEST
 from sql_edition import SqlServer
 
 NEW_INSTALLATION = True
 PAGE = transcript.TOP / "docs/tutorial.md"
+TEXT = PAGE.read_text("utf-8")
 # What providers give their customers.
 ADMIN = "CREATE ROLE admin LOGIN CREATEROLE CREATEDB"
 DONE = "-- done --"
 
 
+def on_the_sql_edition(text):
+    """The page with the two changes that it asks of such a reader."""
+    new, old, step = re.search(r"run `([^`]+)` in place of\s+`([^`]+)`\. Skip step (\d)",
+                               text).groups()
+    return re.sub(rf"^## {step}\. .*?(?=^## )", "", text.replace(old, new), flags=re.M | re.S)
+
+
 class Reader:
     """Goes through the page's commands and outputs, and can skip none."""
 
-    def __init__(self, start, folder, variables):
-        self.blocks = [block for block in transcript.BLOCK.findall(PAGE.read_text("utf-8"))
-                       if block[0] != "python"]
-        self.bash = lambda *arguments: start("env", "-C", folder, "bash", *arguments,
-                                             environment=variables, takes_orders=True)
-        self.terminal = self.bash()
+    def __init__(self, text, start, folder, variables):
+        self.blocks = [block for block in transcript.BLOCK.findall(text) if block[0] != "python"]
+        self.bash = lambda commands: start("env", "-C", folder, "bash", "-ec", commands,
+                                           environment=variables, takes_orders=True)
 
     def take(self, language):
         found, text = self.blocks.pop(0)
         assert found == language, text
         return text
 
-    def run_until_a_worker(self):
-        while self.blocks and not self.blocks[0][1].startswith("python3"):
-            command = self.take("sh")
-            shown = self.take("text") if self.blocks and self.blocks[0][0] == "text" else ""
-            self.terminal.order(f"{command}echo '{DONE}'")
-            printed = [line.rstrip() for line in iter(self.terminal.answer, DONE)]
-            assert "\n".join(printed).rstrip() == shown.rstrip(), command
+    def run(self):
+        return self.bash(self.take("sh"))
+
+    def paste_sql(self, psql):
+        """psql prints an empty line for NULL and for void, which the page does not show."""
+        while self.blocks[0][0] == "sql":
+            sql = self.take("sql")
+            psql.order(f"{sql}\\echo '{DONE}'")
+            printed = "\n".join(filter(None, iter(psql.answer, DONE)))
+            assert transcript.shows("\n".join(re.findall("--> (.*)", sql)), printed), sql + printed
 
     def start_worker(self):
         # The page does not show the client's log, whose lines depend on the reader's pace.
-        return self.bash("-c", f"exec 2>>log {self.take('sh')}")
+        return self.bash(f"exec 2>>log {self.take('sh')}")
 
     def sees(self, worker):
         assert transcript.shows(self.take("text"), f"{worker.answer()}\n"), worker.said()
 
 
-def test_the_tutorial(start, tmp_path):
+@pytest.mark.parametrize("kind, user, text", [
+    pytest.param(Server, USER, TEXT, id="extension"),
+    pytest.param(SqlServer, "admin", on_the_sql_edition(TEXT), id="sql")])
+@pytest.mark.expects_in_log("fence terminated process")
+def test_the_tutorial(kind, user, text, start, tmp_path):
     readme_leader.save("worker.py", tmp_path, PAGE)
     (tmp_path / "fence.sql").symlink_to(transcript.TOP / "fence.sql")
-    with SqlServer() as server:
+    with kind() as server:
         server.sql(ADMIN)
-        reader = Reader(start, tmp_path, {
-            **server.variables(), **transcript.packages(), "PGUSER": "admin", "PSQLRC": "/dev/null",
+        reader = Reader(text, start, tmp_path, {
+            **server.variables(), **transcript.packages(), "PGUSER": user, "PSQLRC": "/dev/null",
             "PATH": f"{server.bindir}:{sys.prefix}/bin:/usr/bin:/bin"})
-        reader.run_until_a_worker()
+        psql = reader.run()
+        reader.paste_sql(psql)
 
         a = reader.start_worker()
         reader.sees(a)
@@ -65,6 +83,10 @@ def test_the_tutorial(start, tmp_path):
             reader.sees(worker)
         assert [worker.process.wait(LONGEST) for worker in (a, b)] == [0, 0]
 
-        reader.run_until_a_worker()
+        reader.paste_sql(psql)
+        psql.order(r"\q")
+        assert psql.process.wait(LONGEST) == 0
+        cleaning = reader.run()
+        assert (cleaning.process.wait(LONGEST), cleaning.said()) == (0, "")
         assert reader.blocks == []
-        assert server.sql("SELECT count(*) FROM pg_roles WHERE rolname LIKE 'shop%'") == "0"
+        assert server.sql("SELECT to_regrole('worker')") == ""
