@@ -186,7 +186,8 @@ def test_sqlite(place, database, driver, journal):
 
 def test_the_guide_finds_the_code_as_the_programs_do():
     guide = (variant.TOP / "docs/guide/drivers.md").read_text(encoding="utf-8")
-    rows = [re.findall(r"`([^`{]+)`", row) for row in guide.split("\n## ")[1].split("\n| ")[2:]]
+    section = guide.split("\n## Finding the error code")[1].split("\n## ")[0]
+    rows = [re.findall(r"`([^`{]+)`", row) for row in section.split("\n| ")[2:]]
     programs = [path.read_text(encoding="utf-8") for path in (HERE / "programs").iterdir()]
 
     assert len(rows) == len(programs)
