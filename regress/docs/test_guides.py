@@ -44,6 +44,15 @@ with fencedb.Session(psycopg.connect) as session, session.join("workers", 64, wa
     assert (member.process.wait(LONGEST), server.answer()) == (0, "1")
 
 
+def test_the_work_that_hangs_is_refused(page_server, start, tmp_path):
+    program = start(sys.executable, readme_leader.save("hang.py", tmp_path, GUIDES / "stalls.md"),
+                    environment={**page_server.variables(), **transcript.packages()})
+
+    assert program.process.wait(LONGEST) == 1
+    assert re.search("Refused: .*max_stall", program.said()), program.said()
+    assert "too late" not in program.said().splitlines()
+
+
 def test_the_first_cpp_program_builds_and_runs(tmp_path):
     page = GUIDES / "cpp.md"
     (tmp_path / "build").symlink_to(variant.built(""))

@@ -1,10 +1,14 @@
 """The snippets of docs/guide/testing.md. packages/test_container.py lints the workflow."""
 import re
 import subprocess
+import sys
 
 import node_modules
 import pytest
 import transcript
+from docs import psql_session
+from manual import statements
+from program import LONGEST
 from sql_edition import INSTALLER
 
 pytestmark = pytest.mark.long
@@ -21,6 +25,26 @@ TEST_IN_PGLITE = """
     await db.query('SELECT fence_test_reset()');
     console.log((await db.query(acquire)).rows[0].owner.epoch);
     await db.close();"""
+
+
+def test_the_printed_test_passes_twice_with_the_printed_privileges(page_server, tmp_path):
+    queues = transcript.TOP / "docs/guide/queues.md"
+    program, = psql_session.sessions(queues)
+    (tmp_path / "quotes.py").write_text(program.text)
+    (tmp_path / "test_quotes.py").write_text(SNIPPETS["python"])
+    page_server.sql(SNIPPETS["sql"])
+    page_server.sql("CREATE DATABASE test_shop TEMPLATE fence OWNER shop_owner", "postgres")
+    try:
+        table = "".join(sql for _, sql, _ in statements(queues, "PostgreSQL")[:2])
+        for sql in "SELECT fence.fence_test_reset()", table:
+            page_server.sql(f"SET SESSION AUTHORIZATION shop_owner; {sql}", "test_shop")
+        variables = {**page_server.environment(), **transcript.packages(),
+                     "PGUSER": "shop_owner", "PGDATABASE": "test_shop"}
+        for _ in range(2):
+            subprocess.run([sys.executable, "-m", "pytest", "-q", "test_quotes.py"], cwd=tmp_path,
+                           env=variables, timeout=LONGEST, check=True)
+    finally:
+        page_server.sql("DROP DATABASE test_shop WITH (FORCE)", "postgres")
 
 
 def test_the_step_of_the_workflow_installs_the_sql_edition(sql_server):

@@ -9,7 +9,6 @@ from contextlib import closing
 
 import pytest
 import readme_leader
-from manual import statements
 from packages.installers import AS_ROOT, HERE, MODULES, VERSION, Npm, Pip, run
 from pghost import free_port
 from program import LONGEST, wait_until
@@ -153,19 +152,20 @@ def test_in_a_bare_root_the_other_programs_run(bare_tool, engine, managed, folde
     def program(name):
         source = readme_leader.save(name, folder)
         if engine == "sqlite":
-            connect = Pip.on_sqlite["psycopg.connect"]
-            source.write_text(source.read_text().replace("psycopg.connect", connect))
+            for old, new in Pip.on_sqlite.items():
+                source.write_text(source.read_text().replace(old, new))
         return start(*bare_tool.run, source,
                      environment={**managed.variables(), "PGUSER": APP, "PGDATABASE": database})
 
     with managed.database() as database:
         if engine == "sql":
-            for _, sql, _ in statements(readme_leader.PROGRAMS, "PostgreSQL")[2:4]:
-                managed.sql_as(INSTALLER, sql, database)
+            for name in "pay", "nightly":
+                managed.sql_as(INSTALLER, readme_leader.table_of(name), database)
             program("pay.py").wait_until_it_says("A was refused: stale_epoch")
         else:
             run(*bare_tool.run, "-c", "import fencedb, sqlite3; db = sqlite3.connect('app.db');"
-                " fencedb.load(db); db.execute('SELECT fence_install()').fetchall()", cwd=folder)
+                " fencedb.load(db); db.execute('SELECT fence_install()').fetchall();"
+                " db.execute('CREATE TABLE report(due)')", cwd=folder)
         for outcome in ("ran", "skipped"):
             program("nightly.py").wait_until_it_says(outcome)
         program("member.py").wait_until_it_says("working on shard")

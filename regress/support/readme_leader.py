@@ -9,15 +9,40 @@ from manual import statements
 from program import LONGEST, wait_until
 
 README = transcript.TOP / "README.md"
-PROGRAMS = transcript.TOP / "docs/guide/programs.md"
+GUIDES = transcript.TOP / "docs/guide"
+LEADERS = GUIDES / "leaders.md"
+# Each of these pages begins its SQL with a table for its program, and protects that table.
+PAGES = {"leader": LEADERS, "nightly": GUIDES / "scheduled.md", "pay": GUIDES / "drivers.md"}
+# The guide's member needs PostgreSQL and a table. This one runs anywhere, and says what it owns.
+MEMBER = """import fencedb, psycopg
+
+def work(shard):
+    while not shard.wait_for_stop(1):
+        print(f"working on shard {shard.number}", flush=True)
+
+session = fencedb.Session(psycopg.connect, max_stall=60)
+with session.join("mail", 4, work) as fleet:
+    fleet.wait()
+"""
 
 
-def save(name: str, folder: Path, page: Path = PROGRAMS) -> Path:
-    """The block that begins with this file name in a comment. The leaders of PROGRAMS and of the
-    Go guide get a lease of 10 s, because tests wait for it to expire."""
+def source_of(name: str, page: Path) -> str:
+    """The block that begins with this file name in a comment."""
+    source: str
     source, = (body for _, body in transcript.BLOCK.findall(page.read_text(encoding="utf-8"))
                if body.split()[:2] in (["#", name], ["//", name]))
-    if page == PROGRAMS and name.startswith("leader."):
+    return source
+
+
+def save(name: str, folder: Path, page: Path | None = None) -> Path:
+    """Saves a program of this page, or else of PAGES, or MEMBER. The leaders of LEADERS and of the
+    Go guide get a lease of 10 s, because tests wait for it to expire."""
+    if page is None and name == "member.py":
+        source = MEMBER
+    else:
+        page = page or PAGES[Path(name).stem]
+        source = source_of(name, page)
+    if page == LEADERS:
         source = source.replace("max_stall", "lease=10, max_stall")
         source = source.replace("maxStall", "lease: '10s', maxStall")
     if name == "leader.go":
@@ -28,12 +53,16 @@ def save(name: str, folder: Path, page: Path = PROGRAMS) -> Path:
     return written.replace(folder / name)
 
 
+def table_of(program: str) -> str:
+    """The SQL that creates and protects the table of a program of PAGES."""
+    return "".join(sql for _, sql, _ in statements(PAGES[program], "PostgreSQL")[:2])
+
+
 def create_tables(db: Any) -> None:
-    """What PROGRAMS adds to the README's set-up."""
-    for _, sql, _ in statements(PROGRAMS, "PostgreSQL"):
-        db.execute(sql)
-    grant, = re.findall("`(GRANT .*?)`", PROGRAMS.read_text(encoding="utf-8"))
-    db.execute(grant)
+    """What PAGES add to the README's set-up."""
+    for program in PAGES:
+        db.execute(table_of(program))
+    db.execute("GRANT INSERT ON tick, report, payment TO app")
 
 
 def play(server: Any, start_leader: Callable[[], Any], **administrator: str) -> None:
@@ -45,8 +74,7 @@ def play(server: Any, start_leader: Callable[[], Any], **administrator: str) -> 
             return ask("SELECT coalesce(string_agg(epoch::text, '' ORDER BY at), '') FROM tick")
 
         if not ask("SELECT to_regclass('tick')"):
-            for _, sql, _ in statements(PROGRAMS, "PostgreSQL")[:2]:
-                db.execute(sql)
+            db.execute(table_of("leader"))
         first = start_leader()
         wait_until(epochs)
         first.freeze()
