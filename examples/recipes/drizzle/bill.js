@@ -3,27 +3,23 @@
 const { eq, sum } = require('drizzle-orm');
 const { drizzle } = require('drizzle-orm/node-postgres');
 const { integer, pgTable } = require('drizzle-orm/pg-core');
-const { Session } = require('fencedb');
+const { Session, followOwner } = require('fencedb');
 const { Client, Pool } = require('pg');
 
 const purchase = pgTable('purchase', { customer: integer(), cents: integer() });
 const invoice = pgTable('invoice', { customer: integer().primaryKey(), cents: integer() });
 
-// Without a listener on each client, an eviction inside a transaction would end the process.
-const pool = new Pool().on('connect', (client) => client.on('error', () => {}))
-  .on('error', console.error);
+const pool = new Pool().on('error', console.error);
+if (process.env.FENCE !== 'off') followOwner(pool);
 const db = drizzle(pool);
 const session = new Session(() => new Client());
 
 function bill(customer) {
-  return session.acquire('invoices', customer, async (owner) => {
+  return session.acquire('invoices', customer, async () => {
     const [{ cents }] = await db.select({ cents: sum(purchase.cents).mapWith(Number) })
       .from(purchase).where(eq(purchase.customer, customer));
-    await db.transaction(async (tx) => {
-      if (process.env.FENCE !== 'off') await owner.assertOn(tx);
-      await tx.insert(invoice).values({ customer, cents })
-        .onConflictDoUpdate({ target: invoice.customer, set: { cents } });
-    });
+    await db.insert(invoice).values({ customer, cents })
+      .onConflictDoUpdate({ target: invoice.customer, set: { cents } });
     return cents;
   });
 }
@@ -31,7 +27,7 @@ function bill(customer) {
 bill(Number(process.argv[2]))
   .then((cents) => console.log('billed', cents))
   .catch((error) => {
-    // Drizzle wraps the driver's errors, such as a refused COMMIT.
+    // Drizzle wraps the driver's errors, such as a refusal.
     console.error('failed:', error.code ?? error.cause?.code ?? error.message);
     process.exitCode = 1;
   })

@@ -3,10 +3,11 @@
 const { once } = require('node:events');
 const { END, MessagesAnnotation, START, StateGraph } = require('@langchain/langgraph');
 const { PostgresSaver } = require('@langchain/langgraph-checkpoint-postgres');
-const { Session } = require('fencedb');
+const { Session, followOwner } = require('fencedb');
 const { Client, Pool } = require('pg');
 
 const pool = new Pool().on('error', console.error);
+if (process.env.FENCE !== 'off') followOwner(pool);
 const session = new Session(() => new Client(), { lease: 5000 });
 
 // You play the model, and can take as long as you like.
@@ -18,15 +19,13 @@ async function model() {
 }
 
 const graph = new StateGraph(MessagesAnnotation)
-  .addNode('model', model).addEdge(START, 'model').addEdge('model', END);
+  .addNode('model', model).addEdge(START, 'model').addEdge('model', END)
+  .compile({ checkpointer: new PostgresSaver(pool) });
 
 async function turn(thread, message) {
   if (!message) throw new Error('usage: agent.js THREAD MESSAGE');
-  return session.acquire('threads', thread, (owner) => {
-    const checkpointer = new PostgresSaver(process.env.FENCE === 'off' ? pool : owner.wrap(pool));
-    return graph.compile({ checkpointer })
-      .invoke({ messages: [message] }, { configurable: { thread_id: thread } });
-  });
+  return session.acquire('threads', thread, () =>
+    graph.invoke({ messages: [message] }, { configurable: { thread_id: thread } }));
 }
 
 turn(process.argv[2], process.argv[3])
