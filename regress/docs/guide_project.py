@@ -26,6 +26,15 @@ def blocks(guide, language):
     return [body for found, body in transcript.BLOCK.findall(text) if found == language]
 
 
+def protection(guide, table, namespace, key):
+    """The two steps to which the guide links, for its own table: in mode warn, and in refuse."""
+    text = (transcript.TOP / f"docs/guide/{guide}.md").read_text(encoding="utf-8")
+    assert "(current-owner.md#find-what-escapes)" in text
+    mode = f"SELECT fence.fence_protect_mode('{table}', '%s');"
+    protect = f"SELECT fence.fence_protect('{table}', '{namespace}', {key});"
+    return protect + mode % "warn", mode % "refuse"
+
+
 def apply_diff(folder, diff):
     heading, *lines = diff.splitlines()
     path = folder / heading.removeprefix(" // ")

@@ -32,7 +32,7 @@ def compile_package(node, folder):
 def compiled(guide, folder):
     node = new_package(folder)
     shutil.copytree(PROJECTS / guide, folder, dirs_exist_ok=True)
-    for diff in blocks(guide, "diff"):
+    for diff in *blocks(guide, "diff"), (folder / "liveness.diff").read_text():
         apply_diff(folder, diff)
     for block in blocks(guide, "ts"):
         name, continued = re.match(r"// (\S+\.ts)(, continued)?\n", block).groups()

@@ -6,7 +6,7 @@ import socket
 
 import pytest
 import transcript
-from docs.guide_project import CHORES, START_UP, Project, blocks
+from docs.guide_project import CHORES, START_UP, Project, blocks, protection
 from docs.sweeping import check_sweep
 from program import wait_until
 from sql_edition import APP, INSTALLER, SqlServer
@@ -36,6 +36,17 @@ def project_without_fence(provider, tmp_path):
     with provider.database(install=False) as name:
         with Project("django", tmp_path, provider, name) as project:
             yield project
+
+
+def follow_guide(project):
+    """Also protects the report's table, in a migration for each step."""
+    project.follow_guide()
+    names = "0002_fence", "0003_warn", "0004_refuse"
+    steps = protection("django", "shop_report", "cron", "key => 'report'")
+    for previous, name, sql in zip(names, names[1:], steps):
+        (project.folder / f"shop/migrations/{name}.py").write_text(
+            EMPTY_MIGRATION.replace("0001_initial", previous).replace(
+                "operations = [", f"operations = [migrations.RunSQL({sql!r})"))
 
 
 def migrate(project, *target):
@@ -115,7 +126,7 @@ def test_a_thread_escapes_the_hook_and_is_reported_and_then_refused(project):
             with session.acquire("cron", "report"):
                 ThreadPoolExecutor().submit({function}, orders=1).result()""", **options)
 
-    project.follow_guide()
+    follow_guide(project)
     migrate(project, "shop", "0003")
     write_in_thread("create")
     assert project.rows("SELECT 1 FROM fence.fence_protected_settings WHERE warned_at IS NOT NULL")
@@ -128,7 +139,7 @@ def test_a_thread_escapes_the_hook_and_is_reported_and_then_refused(project):
 
 @pytest.mark.parametrize("processes", [1, 2])
 def test_the_unit_tests_pass_and_their_databases_are_dropped(project, processes):
-    project.follow_guide()
+    follow_guide(project)
 
     said = project.run("django", "test", f"--parallel={processes}", user=INSTALLER)
 
@@ -139,7 +150,7 @@ def test_the_unit_tests_pass_and_their_databases_are_dropped(project, processes)
 
 
 def test_the_unit_tests_pass_without_migrations(project):
-    project.follow_guide()
+    follow_guide(project)
     project.edit("SECRET_KEY", "MIGRATION_MODULES = {'shop': None}\nSECRET_KEY")
 
     assert "Ran 2 tests" in project.run("django", "test", "shop.tests.SettleTest", user=INSTALLER)
@@ -148,14 +159,14 @@ def test_the_unit_tests_pass_without_migrations(project):
 
 
 def test_parallel_tests_need_the_reset(project):
-    project.follow_guide()
+    follow_guide(project)
     project.edit(r"fence\.fence_test_reset\(\)", "1")
 
     assert "ZF007" in project.run("django", "test", "--parallel=2", user=INSTALLER, status=1)
 
 
 def test_the_unit_tests_pass_on_sqlite(project):
-    project.follow_guide()
+    follow_guide(project)
     project.edit("backends.postgresql", "backends.sqlite3")
     for name in "0003_warn", "0004_refuse":
         with (project.folder / f"shop/migrations/{name}.py").open("a") as file:
@@ -165,14 +176,14 @@ def test_the_unit_tests_pass_on_sqlite(project):
 
 
 def test_a_missing_postgresql_does_not_turn_fencing_off(project):
-    project.follow_guide()
+    follow_guide(project)
 
     assert "ConnectionLost" in shell(project, "from shop.tasks import report; report()", status=1,
                                      PGHOST=project.folder)
 
 
 def test_a_simple_test_case_marks_its_job_in_the_real_database(project):
-    project.follow_guide()
+    follow_guide(project)
     migrate(project)
     (project.folder / "shop/tests.py").write_text("""if True:
         from unittest.mock import patch
@@ -193,7 +204,7 @@ def test_a_second_copy_of_the_command_stands_by(project):
     def has_written(command):
         return project.rows("SELECT FROM relay WHERE replica = %s", command.process.pid)
 
-    project.follow_guide()
+    follow_guide(project)
     project.db.execute(CHORES)
     migrate(project)
     first = project.start("django", "relay")
@@ -210,11 +221,10 @@ def test_a_second_copy_of_the_command_stands_by(project):
 @pytest.mark.expects_in_log("fence terminated process")
 @pytest.mark.parametrize("atomic", [False, True], ids=["autocommit", "atomic"])
 def test_a_frozen_worker_stores_nothing_more_and_names_the_new_owner(project, atomic):
-    project.follow_guide()
+    follow_guide(project)
     migrate(project)
     project.take_lease_from_environment()
     if atomic:
-        project.edit("from .prices", "from django.db import transaction\nfrom .prices")
         project.edit("def settle", "@transaction.atomic\ndef settle")
     project.db.execute("INSERT INTO shop_order VALUES (1, false)")
 
@@ -237,7 +247,7 @@ def test_a_frozen_worker_stores_nothing_more_and_names_the_new_owner(project, at
 
 
 def test_the_children_of_a_connected_session_own_their_keys_and_retry_a_busy_one(project):
-    project.follow_guide()
+    follow_guide(project)
     migrate(project)
     project.edit("default_retry_delay=10", "default_retry_delay=0.1")
     with (project.folder / "shop/tasks.py").open("a") as file:

@@ -4,7 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 
 import pytest
-from docs.guide_project import CHORES, Project, blocks
+from docs.guide_project import CHORES, Project, protection
 from docs.sweeping import check_sweep
 from program import wait_until
 from sql_edition import INSTALLER
@@ -51,7 +51,7 @@ def test_what_escapes_the_hook_is_reported_and_then_refused(project):
     def has_reported():
         return project.rows("SELECT warned_at FROM fence.fence_protected_settings") != [(None,)]
 
-    warn, refuse = blocks("fastapi", "pgsql")
+    warn, refuse = protection("fastapi", "invoice", "orders", """'["order_id"]'""")
     server, post = serve(project, "contexts:app")
     project.db.execute(warn)
     assert post("/async-dependency/1") == post("/late-commit/2") == 200

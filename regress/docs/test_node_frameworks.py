@@ -12,7 +12,7 @@ import pytest
 import readme_leader
 import transcript
 from commands import run
-from docs.guide_project import CHORES, PROJECTS, START_UP, blocks
+from docs.guide_project import CHORES, PROJECTS, START_UP, blocks, protection
 from docs.node_project import NODE_GUIDES, NodeProject, compile_package, new_package
 from docs.sweeping import check_sweep
 from node_modules import newest_node
@@ -47,14 +47,14 @@ def invoices(project):
 
 @EACH_GUIDE
 def test_a_leader_and_a_job_take_at_most_ten_new_or_changed_lines(guide):
-    diffs = "".join(blocks(guide, "diff")[:2])  # the third is the liveness check
+    diffs = "".join(blocks(guide, "diff"))
 
     assert ".leader(" in diffs and ".every(" in diffs
     assert len(re.findall(r"^\+", diffs, re.M)) <= 10
 
 
 def test_the_line_for_each_library_compiles_without_a_cast(tmp_path):
-    page = (transcript.TOP / "docs/guide/current-owner.md").read_text(encoding="utf-8")
+    page = (transcript.TOP / "docs/guide/node.md").read_text(encoding="utf-8")
     lines = dict(re.findall(r"^\| (\w+) \| `(.*followOwner.*)` \|$", page, re.M))
     assert list(lines) == list(IMPORTS)
     assert not re.search(r"\b(as|any)\b", str(lines))
@@ -121,7 +121,7 @@ def test_the_liveness_check_fails_when_work_is_stuck(project):
 @EACH_GUIDE
 @pytest.mark.expects_in_log("not_asserted")
 def test_what_escapes_the_hook_is_reported_and_then_refused(project):
-    warn, refuse = blocks(project.guide, "pgsql")
+    warn, refuse = protection(project.guide, "invoice", "orders", """'["order_id"]'""")
     project.db.execute(warn)
     project.run("contexts.js")
     assert invoices(project) == [1, 2, 3, 4]

@@ -15,7 +15,7 @@ import psycopg
 import pytest
 import variant
 from commands import succeed
-from docs.guide_project import PROJECTS, START_UP, apply_diff, blocks
+from docs.guide_project import PROJECTS, START_UP, apply_diff, blocks, protection
 from docs.sweeping import check_sweep
 from java_programs import CLIENT, QUICK_START, installed, jdbc_url
 from pghost import LOOPBACK, free_port
@@ -38,6 +38,7 @@ IMPORTS = {
                    "org.springframework.boot.test.context.*", "org.springframework.jdbc.core.*",
                    "org.springframework.test.context.bean.override.mockito.*"]}
 QUIET_AND_QUICK = {"JAVA_TOOL_OPTIONS": " ".join(QUICK_START), "REDGATE_DISABLE_TELEMETRY": "true"}
+PROTECTION = protection("spring", "invoice", "app", "key => 'billing'")
 EACH_SECOND = "* * * * * *"
 THIS_SECOND = "T(java.time.Instant).now().epochSecond"
 
@@ -234,7 +235,7 @@ def test_the_printed_job_succeeds_once_for_a_date(db, start_replica):
 def test_protected_tables_take_the_writes_of_the_job_the_leader_and_shedlock(db, start_replica):
     replica = start_replica(f"--reminders={EACH_SECOND}")
     wait_for_text(replica, "Started Shop")
-    warn, refuse = blocks("spring", "pgsql")
+    warn, refuse = PROTECTION
     escape = "INSERT INTO invoice(cents) VALUES (1)"
 
     db.execute(warn)
@@ -253,7 +254,7 @@ def test_protected_tables_take_the_writes_of_the_job_the_leader_and_shedlock(db,
 
 def test_plain_jdbc_needs_only_the_core_and_the_driver(shop, provider, db):
     provider.install(db.info.dbname)
-    db.execute("CREATE TABLE invoice(cents bigint);" + "".join(blocks("spring", "pgsql")))
+    db.execute("CREATE TABLE invoice(cents bigint);" + "".join(PROTECTION))
     core, = shop.parent.glob("fence/client/java/core/target/*.jar")
     driver, = installed("jdbc").glob("postgresql-*.jar")
 

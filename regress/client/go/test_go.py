@@ -177,16 +177,19 @@ def test_the_leader_of_the_guide(build_leader, engine, place, database, start, r
 
 
 @pytest.mark.parametrize("engine", ["postgresql"])
-def test_the_job_and_the_fleet_of_the_guide(build_leader, place, database, place_server, start):
-    blocks = [body for _, body in transcript.BLOCK.findall(GUIDE.read_text())]
-    leader, job, fleet = (next(body for body in blocks if body.startswith(words))
-                          for words in ("// leader.go", "ran, err := session", "fleet, err :="))
+def test_the_manuals_job_request_and_fleet(build_leader, place, database, place_server, start):
+    text = GUIDE.read_text() + (variant.TOP / "docs/reference/go.md").read_text()
+    blocks = [body for _, body in transcript.BLOCK.findall(text)]
+    leader, job, request, fleet = (next(body for body in blocks if words in body) for words in (
+        "// leader.go", "session.Once(", "settle :=", "session.Join("))
     lead = leader[leader.index("\tcheck(session.Lead("):leader.index("}\n\nfunc check")]
     program = build_leader(
-        (lead, f'due := time.Unix(86400, 0)\n{job}check(err)\nlog.Print("ran ", ran)\n{fleet}'),
+        (lead, f'{job}check(err)\nlog.Print("ran ", ran)\n{request}check(settle(ctx, "7"))\n{fleet}'),
         ('sql.Open("pgx", "")', f'sql.Open("pgx", "{Stage("go", place, database, None).url()}")'))
     for statement in ("CREATE TABLE report(due timestamptz)",
                       "SELECT fence_protect('report', 'cron', '[]', 'report')",
+                      "CREATE TABLE settled(id text NOT NULL)",
+                      """SELECT fence_protect('settled', 'orders', '["id"]')""",
                       "CREATE TABLE job(state text, shard integer NOT NULL)",
                       "INSERT INTO job SELECT 'new', generate_series(0, 63)",
                       """SELECT fence_protect('job', 'workers', '["shard"]')"""):
@@ -197,4 +200,5 @@ def test_the_job_and_the_fleet_of_the_guide(build_leader, place, database, place
 
     assert member.process.wait(LONGEST) == 0 and "ran true" in member.said()
     assert one(database, "SELECT count(*) FROM report") == 1
+    assert one(database, "SELECT id FROM settled") == "7"
     assert one(database, "SELECT count(*) FROM fence_leases WHERE key >= 'member'") == 0

@@ -13,6 +13,7 @@ from commands import succeed
 
 IN_A_PROJECT = "django.md", "fastapi.md"  # their blocks import the rest of it
 PAGES = [transcript.TOP / "README.md", transcript.TOP / "docs/tutorial.md",
+         transcript.TOP / "docs/reference/python.md",
          *sorted(one for one in transcript.TOP.glob("docs/guide/*.md")
                  if one.name not in IN_A_PROJECT)]
 # The manual leaves annotations out, and APScheduler has none.
