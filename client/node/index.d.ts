@@ -429,7 +429,7 @@ export class Session<Db extends Connection = Connection> {
    *   is so if `work` tried to write and none of its writes committed. With `transaction`,
    *   `assertOn` and `wrap`, it is so if the last transaction was rolled back. It is also so if
    *   `work` left a transaction open, or used `owner.assertion` without `owner.finish`. See "When a
-   *   job is done" in docs/guide/scheduled.md.
+   *   job is done" in docs/reference/clients.md.
    * @throws {TypeError} if the tick is text, but no date of the calendar.
    * @throws {SetupError} if the stored tick is days ahead of the clock, and this tick is not.
    * @throws any error of `work`, and what `Session.acquire` throws.

@@ -7,6 +7,7 @@ import re
 
 from commands import succeed
 from go_programs import go
+from java_programs import built_client
 from pgserver import TOP
 
 HEADERS = TOP / "client/include/fence"
@@ -82,6 +83,21 @@ def of_go():
         for embedded in re.findall(r"^\t\*(\w+)$", body, re.M):
             names |= {kind + name.removeprefix(embedded) for name in names
                       if name.startswith(f"{embedded}.")}
+    return names
+
+
+def of_java():
+    """Those of the core, and Spring's annotation."""
+    core, spring, _ = built_client("boot3")
+    names, kind = set(), None
+    for line in succeed("javap", "-public", *core.glob("fencedb/*.class"),
+                        spring / "fencedb/spring/Fenced.class").splitlines():
+        if line.endswith("{"):
+            public = re.match(r"public .*?(?:class|interface) [a-z.]+([\w$]+)", line)
+            if kind := public and public[1].replace("$", "."):
+                names.add(kind)
+        elif kind and (method := re.search(r" (\w+)\(", line)):
+            names.add(f"{kind}.{method[1]}")
     return names
 
 

@@ -137,7 +137,7 @@ class Session(Generic[Connection]):
 
         The run is done when the transaction given to `Owner.finish` commits. Without that call, it
         is done when the block ends normally, unless its writes have failed. The table is in
-        docs/guide/scheduled.md. A skip is logged with its reason.
+        docs/reference/clients.md. A skip is logged with its reason.
 
         Args:
             namespace: The group of keys, 1 to 255 bytes. It need not be created first.

@@ -43,7 +43,7 @@ class Transaction:
 
 
 def is_done(transactions):
-    """The model: the table under "When a job is done" in docs/guide/scheduled.md."""
+    """The model: the table under "When a job is done" in docs/reference/clients.md."""
     if any(one.committed and one.notes for one in transactions):
         return True
     failed = [at for at, one in enumerate(transactions) if one.is_failed_write()]

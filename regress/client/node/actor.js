@@ -210,6 +210,23 @@ const verbs = {
     for (let i = 0; i < count; i++) keep(await session.acquire('scene', prefix + i));
   },
   nested: (id, key) => session.acquire('scene', key, () => session.acquire('scene', key, () => {})),
+  async call(id, key, wait, call, inner) {
+    const given = inner ? {} : { wait: limit(wait) };
+    const work = (owner) => inner ? verbs.call(id, key, wait, inner) : owner.epoch;
+    if (call === 'acquire') return session.acquire('scene', key, given, work);
+    if (call === 'once') return await session.once('scene', key, 1, given, work) ?? 'skipped';
+    return new Promise((ran) => session.every('scene', key, '1h', (owner) => ran(owner.epoch)));
+  },
+  number: (id, key, wait) => session.acquire('scene', key, { wait: Number(wait) }, () => {}),
+  term(id, key, call, end) {
+    async function work(owner) {
+      console.log('leading', key, String(owner.epoch));
+      if (owner.epoch > 1n || end === 'stay') await owner.waitForLoss();
+      else if (end === 'throw') throw new Error('thrown');
+    }
+    if (call === 'leader') return new Promise(() => session.leader('scene', key, work));
+    return lead(connect, 'scene', key, { ...options, retry: call === 'retry' }, work);
+  },
   cancel: (id, other) => cancels.get(other)?.abort(),
   append: (id, key, text) => owners.get(key).append(text),
   async read(id, key, from) {

@@ -11,6 +11,7 @@
 #include <mutex>
 #include <sstream>
 #include <thread>
+#include <type_traits>
 
 namespace {
 
@@ -278,6 +279,13 @@ class Actor {
     if (verb == "job") {
       return job(order);
     }
+    if (verb == "call") {
+      return call(words);
+    }
+    if (verb == "number") {
+      using Wait = decltype(fence::AcquireOptions::wait);
+      return std::is_assignable_v<Wait&, int> ? "" : "uncompilable";
+    }
     act(order);
     return "";
   }
@@ -316,6 +324,21 @@ class Actor {
     } else {
       throw std::invalid_argument("unknown verb " + verb);
     }
+  }
+
+  // The outer call, if there are two, is always an acquire.
+  std::string call(const Words& words) const {
+    const std::string& key = words[0];
+    const auto outer = words.size() > 3 ? std::optional(session_.acquire(ns, key)) : std::nullopt;
+    fence::AcquireOptions options;
+    options.wait = time_at(words, 1);
+    if (words.back() == "acquire") {
+      return std::to_string(session_.acquire(ns, key, options).epoch());
+    }
+    std::string answer = "skipped";
+    const auto job = [&](Owner& owner) { answer = std::to_string(owner.epoch()); };
+    session_.once(ns, key, 1, job, options);
+    return answer;
   }
 
   bool once(const Order& order) const {

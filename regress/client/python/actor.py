@@ -22,6 +22,10 @@ from actor_work import Hang, Job, Work, hang_if_told, hangs, restart
 tasks, fleets = {}, []
 
 
+def as_work(work):
+    return work if AWAITS else lambda *arguments: block_on(work(*arguments))
+
+
 def report_losses():
     for owner in list(watched):
         if owner.loss and owner in watched:
@@ -78,6 +82,46 @@ class Order:
     async def nested(self, key):
         async with inside(session.acquire("scene", key)):
             await do(session.acquire("scene", key))
+
+    async def call(self, key, wait, call, *inner):
+        async def work(owner, _tick=None):
+            answers.append(await self.call(key, wait, *inner) if inner else owner.epoch)
+            ran.set()
+
+        async def decorated():
+            await work(fencedb.current_owner())
+
+        answers, ran = [], Event()
+        options = {} if inner or wait == "-" else {"wait": limit(wait)}
+        if call == "every":
+            async with inside(session.every("scene", key, "1h", as_work(work))):
+                await do(ran.wait())
+        elif call in ("owning", "owning-job"):
+            tick = (lambda: 1) if call == "owning-job" else None
+            await do(session.owning("scene", key, tick=tick, **options)(as_work(decorated))())
+        else:
+            async with inside(session.once("scene", key, 1, **options) if call == "once"
+                              else session.acquire("scene", key, **options)) as owner:
+                if owner:
+                    await work(owner)
+        return answers[0] if answers else "skipped"
+
+    async def number(self, key, wait):
+        await do(session.acquire("scene", key, float(wait)))
+
+    async def term(self, key, call, end):
+        async def work(owner):
+            say("leading", key, owner.epoch)
+            if owner.epoch > 1 or end == "stay":
+                await do(owner.wait_for_loss())
+            elif end == "throw":
+                raise RuntimeError("thrown")
+
+        if call == "leader":
+            session.leader("scene", key, as_work(work)).start()
+            await do(Event().wait())
+        lead = fencedb.lead_async if AWAITS else fencedb.lead
+        await do(lead(connect, "scene", key, as_work(work), retry=call == "retry", **OPTIONS))
 
     async def cancel(self, order):
         tasks[order].cancel()

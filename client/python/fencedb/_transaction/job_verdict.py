@@ -24,7 +24,7 @@ class Verdict(Enum):
 
 
 def verdict(job: JobSteps) -> Verdict:
-    """This is the table "When a job is done" of docs/guide/scheduled.md. A failure that was
+    """This is the table "When a job is done" of docs/reference/clients.md. A failure that was
     followed by a committed write is no longer among the steps."""
     if job.has_called_finish:
         return Verdict.DONE_IF_FINISH_COMMITTED

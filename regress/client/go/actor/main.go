@@ -134,6 +134,14 @@ func (o *order) obey() (any, error) {
 			_, err = session.Acquire(owner.Context(), "scene", key)
 		}
 		return "", err
+	case "call":
+		return call(ctx, key, words[2], o.words[3:])
+	case "number":
+		wait, _ := strconv.ParseFloat(words[2], 64)
+		_, err := session.Acquire(ctx, "scene", key, fencedb.WithWait(time.Duration(wait)))
+		return "", err
+	case "term":
+		return "", term(ctx, key, words[2], words[3])
 	case "cancel":
 		other, _ := orders.Load(key)
 		other.(*order).cancel()

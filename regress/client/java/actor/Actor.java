@@ -9,12 +9,14 @@ import java.nio.charset.StandardCharsets;
 import java.sql.SQLException;
 import java.sql.SQLTransientException;
 import java.time.Duration;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.logging.Handler;
 import java.util.logging.LogRecord;
 import java.util.logging.Logger;
@@ -123,6 +125,13 @@ final class Actor extends Handler {
       case "job" -> {
         return job(order) ? "ran" : "skipped";
       }
+      case "call" -> {
+        return call(name, order.word(1), order.word(2), order.word(3));
+      }
+      case "number" -> {
+        return takesOnlyDurations() ? "uncompilable" : "";
+      }
+      case "term" -> term(name, order.word(2));
       case "rest" -> {
         return rest(kept.get(name).owner(), order.word(1));
       }
@@ -149,6 +158,42 @@ final class Actor extends Handler {
   private Key key(String name, String wait) {
     Duration maxStall = Order.time(System.getenv().getOrDefault("MAX_STALL_MS", "-"));
     return fence.key("scene", name).waitFor(Order.time(wait)).maxStall(maxStall);
+  }
+
+  private Object call(String name, String wait, String call, String inner) {
+    boolean isLast = inner.equals("-");
+    Key key = isLast && !wait.equals("-") ? key(name, wait) : fence.key("scene", name);
+    var answer = new AtomicReference<Object>("skipped");
+    Work<RuntimeException> work =
+        owner -> answer.set(isLast ? owner.epoch() : call(name, wait, inner, "-"));
+    if (call.equals("once")) {
+      key.once(1, work);
+    } else {
+      key.acquire(work);
+    }
+    return answer.get();
+  }
+
+  private static boolean takesOnlyDurations() {
+    return Arrays.stream(Key.class.getMethods())
+        .filter(method -> method.getName().matches("waitFor|max.*"))
+        .allMatch(method -> method.getParameterTypes()[0].equals(Duration.class));
+  }
+
+  private void term(String name, String end) {
+    Work<InterruptedException> work =
+        owner -> {
+          Order.say("leading " + name + " " + owner.epoch());
+          if (owner.epoch() > 1 || end.equals("stay")) {
+            owner.sleep(Order.time("-"));
+          } else if (end.equals("throw")) {
+            throw new IllegalStateException("thrown");
+          }
+        };
+    Leader leader = fence.key("scene", name).leader(work);
+    try (leader) {
+      Threads.pause(Timing.FOREVER);
+    }
   }
 
   private long acquire(Key key) {

@@ -6,6 +6,7 @@ import re
 from pathlib import Path
 
 import pytest
+from client import comparison
 from client.java.mutant import mutated
 from commands import succeed
 from java_programs import CLIENT, QUICK_START, class_path, java_command, jdk_tool
@@ -78,6 +79,8 @@ def outcomes(request, tmp_path_factory):
     with database(edition) as options:
         options += [f"-Dspring.threads.virtual.enabled={boot == 'boot4'}",
                     f"-Ddurations={TOP}/regress/conformance/vectors/durations.json"]
+        options += [f"-D{table}.{row}={cell}" for table in ("busy", "nested")
+                    for row, cell in comparison.calls(table, "Java").items()]
         succeed("env", "FENCE_URL=unused", *command("shop.Cases", boot, options), folder)
     assert sorted(file.name for file in folder.iterdir()) == sorted(CASES)
     return folder

@@ -17,6 +17,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
 import java.util.function.Function;
 import net.javacrumbs.shedlock.core.DefaultLockingTaskExecutor;
@@ -81,6 +82,45 @@ final class AnnotationCases extends Cases {
     Admin.depose();
     billing.scheduled();
     assertThat(Admin.stored()).containsExactly("scheduled");
+  }
+
+  /** test_spring.py passes the cells of docs/reference/clients.md as properties. */
+  @Case
+  void aBusyKeyAndANestedCallDoWhatTheComparisonSays() {
+    Map<String, Consumer<Runnable>> calls =
+        Map.of(
+            "owning", billing::run,
+            "owning-job", body -> billing.job("k", body),
+            "scheduled", this::runScheduled);
+    calls.forEach(
+        (row, call) -> {
+          billing.run(
+              () -> assertThat(cell(call)).as(row).isEqualTo(System.getProperty("nested." + row)));
+          waitForRelease();
+          Admin.occupy("app", "k");
+          assertThat(cell(call)).as(row).isEqualTo(System.getProperty("busy." + row));
+          Admin.depose();
+        });
+  }
+
+  /** A scheduled method has no parameters, so its row shows whether it has run. */
+  private void runScheduled(Runnable body) {
+    int before = Admin.stored().size();
+    billing.scheduled();
+    if (Admin.stored().size() > before) {
+      body.run();
+    }
+  }
+
+  /** For a key that is taken, so that work can run only by joining. */
+  private static String cell(Consumer<Runnable> call) {
+    var ran = new AtomicBoolean();
+    try {
+      call.accept(() -> ran.set(true));
+      return ran.get() ? "Joins" : "Skips";
+    } catch (Contended e) {
+      return "`Contended`";
+    }
   }
 
   @Case

@@ -5,7 +5,7 @@ import java.util.List;
 
 /**
  * Whether a job whose work has returned is done, and why it is not. This is the table under "When a
- * job is done" in docs/guide/scheduled.md.
+ * job is done" in docs/reference/clients.md.
  */
 enum JobVerdict {
   DONE(""),
