@@ -29,8 +29,8 @@ const describe = ({ sqlState }) =>
   `a transaction ${sqlState ? `failed with ${sqlState}` : 'was rolled back'}`;
 
 /**
- * The table under "When a job is done" in docs/reference/clients.md. A failure counts here only if no
- * later transaction has made up for it: see `noteCommit` and `step` in job_steps.js.
+ * The table under "When a job is done" in docs/reference/clients.md. A failure counts here only if
+ * no later transaction has made up for it: see `noteCommit` and `step` in job_steps.js.
  * @param {JobSteps} steps
  * @param {boolean} [marksWithWrite] the mark will commit together with a write of the job
  * @returns {Verdict}
