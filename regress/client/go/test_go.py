@@ -184,7 +184,8 @@ def test_the_manuals_job_request_and_fleet(build_leader, place, database, place_
         "// leader.go", "session.Once(", "settle :=", "session.Join("))
     lead = leader[leader.index("\tcheck(session.Lead("):leader.index("}\n\nfunc check")]
     program = build_leader(
-        (lead, f'{job}check(err)\nlog.Print("ran ", ran)\n{request}check(settle(ctx, "7"))\n{fleet}'),
+        (lead, f'{job}check(err)\nlog.Print("ran ", ran)\n'
+               f'{request}check(settle(ctx, "7"))\n{fleet}'),
         ('sql.Open("pgx", "")', f'sql.Open("pgx", "{Stage("go", place, database, None).url()}")'))
     for statement in ("CREATE TABLE report(due timestamptz)",
                       "SELECT fence_protect('report', 'cron', '[]', 'report')",
