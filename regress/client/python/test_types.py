@@ -65,8 +65,9 @@ def test_right_uses_pass_and_wrong_ones_do_not(tmp_path):
     billing, = (text for text in found.values() if text.startswith("# billing.py\n"))
     found = {name: text.replace("# billing.py, continued\n", billing)
              for name, text in found.items()}
-    report, = (text for text in found.values() if "def report" in text)
-    files = {"mypy.ini": SETTINGS, "app.py": APP, "report.py": report, "manual/__init__.py": ""}
+    files = {"mypy.ini": SETTINGS, "app.py": APP, "manual/__init__.py": ""}
+    for module, function in ("nightly", "report"), ("quotes", "make_quote"):  # Others import these.
+        files[f"{module}.py"], = (text for text in found.values() if f"def {function}(" in text)
     for name, text in found.items():
         files |= {f"manual/{name}.py": text, f"manual/{name}_annotated.py": annotated(text)}
     (tmp_path / "manual").mkdir()
