@@ -21,7 +21,7 @@ SETTINGS = f"""
 [mypy]
 strict = True
 mypy_path = {transcript.TOP}/client/python
-[mypy-manual.*,report]
+[mypy-manual.*,nightly,quotes]
 allow_untyped_defs = True
 allow_incomplete_defs = True
 allow_untyped_calls = True
