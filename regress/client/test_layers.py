@@ -10,8 +10,8 @@ import variant
 
 # From the bottom. The other modules at the top hold the public classes.
 LAYERS = ["shared", "connection", "lease", "transaction", "storage", "hook", "fleet", "public"]
-SHARED = {"arguments", "clock", "copies", "current", "errors", "extension", "logger", "runtime",
-          "signals", "timing"}
+SHARED = {"arguments", "clock", "copies", "current", "errors", "extension", "fork", "logger",
+          "runtime", "signals", "timing"}
 
 
 def python_imports(path):
