@@ -75,6 +75,20 @@ std::vector<std::string> options_like(const std::string& word, const Command* co
   return names;
 }
 
+// These were released before the options that would make them ambiguous.
+void add_released_abbreviations(std::vector<option>* options) {
+  const auto add = [&](char letter, std::initializer_list<const char*> abbreviations) {
+    for (const char* abbreviation : abbreviations) {
+      options->push_back({abbreviation, required_argument, nullptr, letter});
+    }
+  };
+  add('t', {"t", "ti", "tim", "time"});
+  add('H', {"ma", "max", "max-"});
+  add('a', {"si", "sin"});
+  add('S', {"s"});
+  options->push_back({"j", no_argument, nullptr, 'j'});
+}
+
 }  // namespace
 
 int64_t parse_number(const std::string& name, const std::string& text, int64_t least,
@@ -101,18 +115,7 @@ void Arguments::parse(int count, char** words) {
     options.push_back(
         {flag.name, takes_value ? required_argument : no_argument, nullptr, flag.letter});
   }
-  // These abbreviations were released before the options that would make them ambiguous.
-  for (const char* abbreviation : {"t", "ti", "tim", "time"}) {
-    options.push_back({abbreviation, required_argument, nullptr, 't'});
-  }
-  for (const char* abbreviation : {"ma", "max", "max-"}) {
-    options.push_back({abbreviation, required_argument, nullptr, 'H'});
-  }
-  for (const char* abbreviation : {"si", "sin"}) {
-    options.push_back({abbreviation, required_argument, nullptr, 'a'});
-  }
-  options.push_back({"s", required_argument, nullptr, 'S'});
-  options.push_back({"j", no_argument, nullptr, 'j'});
+  add_released_abbreviations(&options);
   options.emplace_back();
   char** const dashes = std::find(words, words + count, std::string_view("--"));
   const size_t literal = std::max<ptrdiff_t>(words + count - dashes - 1, 0);
