@@ -112,6 +112,8 @@ def on_page_markdown(markdown: str, page: Any, config: Any, files: Any) -> None:
     config.mdx_configs["toc"]["slugify"] = github_anchor
     weight = next(WEIGHTS[pattern] for pattern in WEIGHTS if re.match(pattern, page.file.src_uri))
     page.meta["search"] = {"exclude": isinstance(page.file, Source), "boost": weight}
+    if page.file.src_uri == "README.md":  # Its examples need the width.
+        page.meta["hide"] = ["toc"]
 
 
 def on_post_page(output: str, page: Any, config: Any) -> str:

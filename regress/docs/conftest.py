@@ -1,6 +1,8 @@
+import contextlib
+
 import pytest
 from pgserver import DATABASE, USER, Server
-from sql_edition import EVICTS, INSTALLER, SqlServer
+from sql_edition import APP, EVICTS, INSTALLER, SqlServer
 
 
 @pytest.fixture(scope="module")
@@ -32,3 +34,20 @@ def recipe_server(request):
         with server.connect(user=server.admin) as db:
             db.execute((request.module.RECIPE / "setup.sql").read_text())
         yield server
+
+
+@pytest.fixture(scope="module")
+def incident_servers():
+    """As after the README's set-up: the installer may not terminate other roles' sessions."""
+    with contextlib.ExitStack() as stack:
+        servers = {}
+
+        def server_of(edition):
+            if edition not in servers:
+                is_sql = edition == "SQL edition"
+                servers[edition] = stack.enter_context(SqlServer() if is_sql else Server())
+                servers[edition].sql("CREATE ROLE batch LOGIN; CREATE ROLE mailer LOGIN;" + (
+                    f"REVOKE {EVICTS} FROM {INSTALLER}" if is_sql else f"CREATE ROLE {APP} LOGIN"))
+            return servers[edition]
+
+        yield server_of

@@ -260,12 +260,12 @@ def entry(heading, clients=CLIENTS[:1], editions=EDITIONS, first=()):
         @pytest.mark.parametrize("client, used", [
             pytest.param(*case, marks=pytest.mark.long if number else first)
             for number, case in enumerate(cases)])
-        def test(client, used, servers, start, tmp_path):
+        def test(client, used, incident_servers, start, tmp_path):
             with Incident(heading, client, used, start, tmp_path) as it:
                 if used == "SQLite":
                     it.use_sqlite()
                 else:
-                    it.use(servers(used))
+                    it.use(incident_servers(used))
                 follow(it)
                 assert it.unread == []
         return test

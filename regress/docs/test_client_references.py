@@ -2,10 +2,10 @@
 import re
 import shutil
 
+import public_names
 import pytest
 import variant
 from commands import BUILD, succeed
-from docs import public_names
 from pgserver import TOP
 
 pytestmark = pytest.mark.long

@@ -10,9 +10,8 @@ import pytest
 import transcript
 from docs.incident import CASES, CLIENTS, EDITIONS, ENTRIES, FENCE, PAGE, blocks, entry, messages
 from manual import statements
-from pgserver import Server
 from program import LONGEST, wait_until
-from sql_edition import APP, EVICTS, INSTALLER, SqlServer
+from sql_edition import APP
 
 pytestmark = pytest.mark.expects_in_log("fence terminated process")
 
@@ -22,23 +21,6 @@ SHORT = 3000  # a lease that expires soon, and that a busy machine still renews
 LONG = pytest.mark.long
 OPERATIONS = transcript.TOP / "docs/operations"
 CANDIDATES, HISTORY, CAPABILITIES = 1, 2, 3  # the first commands
-
-
-@pytest.fixture(name="servers", scope="module")
-def start_servers():
-    """As after the README's set-up: the installer may not terminate other roles' sessions."""
-    with contextlib.ExitStack() as stack:
-        servers = {}
-
-        def server_of(edition):
-            if edition not in servers:
-                is_sql = edition == "SQL edition"
-                servers[edition] = stack.enter_context(SqlServer() if is_sql else Server())
-                servers[edition].sql("CREATE ROLE batch LOGIN; CREATE ROLE mailer LOGIN;" + (
-                    f"REVOKE {EVICTS} FROM {INSTALLER}" if is_sql else f"CREATE ROLE {APP} LOGIN"))
-            return servers[edition]
-
-        yield server_of
 
 
 def test_every_block_and_every_clients_message_has_a_case():

@@ -6,13 +6,13 @@ import re
 import time
 from pathlib import Path
 
+import public_names
 import pytest
 import variant
 from client import comparison
 from client.command import FENCE, printed, status_of
 from client.comparison import LACKS, column
 from client.scenes.scene_stage import EVICTS, STEADY, Order, Stage, holds_for
-from docs import public_names
 from node_modules import node_path
 from program import wait_until
 
