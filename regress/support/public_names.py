@@ -4,6 +4,8 @@ A member is `Type.member` in every language, and a parameter is `function(parame
 import inspect
 import json
 import re
+from pathlib import Path
+from typing import Any, Iterable, Iterator, Optional
 
 from commands import succeed
 from go_programs import go
@@ -40,11 +42,11 @@ for (const symbol of checker.getExportsOfModule(declared)) {
 }"""
 
 
-def of_python(fencedb):
-    def public(names):
+def of_python(fencedb: Any) -> set[str]:
+    def public(names: Iterable[str]) -> set[str]:
         return {name for name in names if not name.startswith("_")}
 
-    def parameters(name, function):
+    def parameters(name: str, function: Any) -> set[str]:
         return {f"{name}({one})" for one in inspect.signature(function).parameters if one != "self"}
 
     # Only an instance shows what a constructor assigns. None of these connects.
@@ -69,11 +71,11 @@ def of_python(fencedb):
     return names
 
 
-def of_node(modules):
+def of_node(modules: Path) -> set[str]:
     return set(succeed("node", "-e", NODE, modules / "typescript").split())
 
 
-def of_go():
+def of_go() -> set[str]:
     text = go("doc", "-all", "fencedb")
     names = {f"{kind}.{name}".lstrip(".") for kind, name in re.findall(
         r"^(?:func (?:\(\w+ \*?(\w+)\) )?|type |var |const )(\w+)", text, re.M)}
@@ -86,22 +88,22 @@ def of_go():
     return names
 
 
-def of_java():
+def of_java() -> set[str]:
     """Those of the core, and Spring's annotation."""
     core, spring, _ = built_client("boot3")
-    names, kind = set(), None
+    names, kind = set(), ""
     for line in succeed("javap", "-public", *core.glob("fencedb/*.class"),
                         spring / "fencedb/spring/Fenced.class").splitlines():
         if line.endswith("{"):
             public = re.match(r"public .*?(?:class|interface) [a-z.]+([\w$]+)", line)
-            if kind := public and public[1].replace("$", "."):
+            if kind := public[1].replace("$", ".") if public else "":
                 names.add(kind)
         elif kind and (method := re.search(r" (\w+)\(", line)):
             names.add(f"{kind}.{method[1]}")
     return names
 
 
-def declared(node, prefix=""):
+def declared(node: dict[str, Any], prefix: str = "") -> Iterator[str]:
     """The public names in a node of clang's syntax tree."""
     is_public = node.get("tagUsed") != "class"
     for child in node.get("inner", []):
@@ -121,7 +123,7 @@ def declared(node, prefix=""):
                 yield prefix + name
 
 
-def of_cpp(headers=None):
+def of_cpp(headers: Optional[list[str]] = None) -> set[str]:
     paths = [HEADERS / f"{name}.h" for name in headers] if headers else HEADERS.glob("*.h")
     dump = succeed("clang++", "-std=c++17", "-fsyntax-only", f"-I{HEADERS.parent}",
                    *(f"--include={path}" for path in paths), "-Xclang", "-ast-dump=json",
