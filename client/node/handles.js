@@ -184,7 +184,7 @@ class PeriodicJob {
     const goal = { job, maxHold, wait: end - now(), signal: stopping, standsBy: true };
     const owner = await take(lease, goal, () => new Owner(lease, job)).catch((error) => {
       if (!(error instanceof Contended)) throw error;
-      job.logSkip(`${error.detail.label ?? 'another owner'} holds the key`);
+      job.logSkip(`its period ended during the wait (${error.message})`);
     });
     background.pauses.reset(lease);
     if (!owner) return job.skip().then(() => end);

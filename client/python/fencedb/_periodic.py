@@ -55,8 +55,8 @@ class Periodic(Background):
         run = await self.next_run()
         try:
             answer = await self.campaign(run.ownership, run.end)
-        except Contended:
-            log_skip(run.ownership, "another run held the key for the rest of the period")
+        except Contended as busy:
+            log_skip(run.ownership, f"its period ended during the wait ({busy})")
             return run.end
         self.pause = NO_PAUSE
         if answer["owned"]:

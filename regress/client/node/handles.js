@@ -147,6 +147,13 @@ test('each tick runs once, and a long run skips some', async (t) => {
   assert.deepEqual([ticks, await tick(key)], [[...new Set(ticks)].sort(), [`${ticks.at(-1)}`]]);
 });
 
+test('a tick that finds its key busy is skipped, with the cause', async (t) => {
+  const key = newKey(), lines = [], logger = { warn() {}, info: ({ message }) => lines.push(message) };
+  await session(t, { label: 'rival' }).acquire('app', key);
+  session(t, { logger }).every('app', key, '1s', assert.fail);
+  await until(() => lines.some((line) => /skipped .* during the wait .*held by rival/.test(line)));
+});
+
 test("a job's stop waits a limited time for its run", async (t) => {
   const [keys, count] = logging(t), key = newKey();
   for (const [timeout, done] of [[100, []], [Infinity, ['0']]]) {

@@ -53,6 +53,17 @@ async def test_the_next_tick_ends_the_pause(open_session, awaits, monkeypatch):
         await until(lambda: counted.count(1) >= 2)
 
 
+@only("postgresql")
+@in_loop
+async def test_a_tick_that_finds_its_key_busy_is_skipped_with_the_cause(open_session, awaits, caplog):
+    caplog.set_level(logging.INFO, "fencedb")
+    async with open_session(label="rival") as rival, open_session() as session:
+        await do(rival.acquire("app", "a"))
+        session.every("app", "a", 1, as_work(pytest.fail, awaits)).start()
+        await until(lambda: any("leased to rival" in one.getMessage()
+                                for one in events(caplog, "skipped")))
+
+
 @on_both_runtimes
 @in_loop
 async def test_later_ticks_run_after_a_hang_on_each_replica(open_session, database, awaits, caplog):
