@@ -5312,7 +5312,7 @@ BEGIN
   IF NOT (fence_internal.may_replicate(root) OR fence_internal.passes(root, NULL, false, true)) THEN
     PERFORM fence_internal.refuse(ARRAY['ZF005',
       'not_asserted: cannot truncate protected table "%7$s"',
-      'assert the keys of the rows and use DELETE instead'], TG_ARGV[0], NULL,
+      'call fence_override first, or assert the keys and use DELETE'], TG_ARGV[0], NULL,
       jsonb_build_object('f', TG_TABLE_NAME));
   END IF;
   RETURN NULL;

@@ -19,7 +19,7 @@ const Reason not_replicated = {
     "call fence_protect for the table with subscriber => 'apply' if the publisher already checks "
     "its writers"};
 const Reason no_truncate = {Code::not_asserted, "cannot truncate protected table \"%f\"",
-                            "assert the keys of the rows and use DELETE instead"};
+                            "call fence_override first, or assert the keys and use DELETE"};
 const Reason bad_row_key = {Code::out_of_range, "key of the row %f",
                             "give every row of a protected table a key of 1 to 1024 bytes"};
 const Reason assert_outside = {Code::configuration,
