@@ -110,7 +110,7 @@ def test_hung_work(it):
     it.works("web-2")
 
 
-@entry("Stuck work has ended the process", CLIENTS[:3], first=LONG)
+@entry("Work is stuck", CLIENTS[:3], first=LONG)
 def test_stuck_work(it):
     leader = it.lead("web-1", SHORT, MAX_STALL_MS=str(SHORT))
     it.works("web-1")
