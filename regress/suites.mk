@@ -136,6 +136,7 @@ part-long-main: all-built
 
 # Scenes mostly wait, some for five minutes, so more of them run side by side.
 part-long-scenes: all-built
+	@PYTHONPATH=regress/support:scripts $(PYTHON) regress/client/scenes/compile_releases.py
 	@$(RUN_PART) -n 8 --dist load $(call suites,client/scenes)
 
 # The libraries of regress/newest, instead of Debian's.
