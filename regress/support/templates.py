@@ -11,6 +11,8 @@ from sql_edition import GRANTS, INSTALLER, SqlServer
 TEMPLATES: dict[tuple[str, str], str] = {}  # by the server's folder and the SQL that installs
 # fence_test_reset accepts only a database that is named for tests.
 COPY = "test_copy"
+# The SQL edition resets only at this level, and a test may have given its server another default.
+RESET = "BEGIN ISOLATION LEVEL READ COMMITTED; SELECT fence.fence_test_reset(); COMMIT"
 
 
 def unique(prefix: str) -> str:
@@ -38,7 +40,7 @@ def copy_database(server: Server, original: str, name: str) -> None:
 
 def adopt_copy(server: Server) -> None:
     """Makes the database COPY the server's database `fence`."""
-    server.sql("SELECT fence.fence_test_reset()", COPY)
+    server.sql(RESET, COPY)
     server.sql(f"ALTER DATABASE {COPY} RENAME TO {DATABASE}", "postgres")
 
 
@@ -60,7 +62,7 @@ def new_database(server: Server, installs: str = "") -> Iterator[str]:
     copy_database(server, "template1" if is_released else template(server, installs), name)
     try:
         with server.connect(dbname=name) as db:
-            db.execute(installs if is_released else "SELECT fence.fence_test_reset()")
+            db.execute(installs if is_released else RESET)
         yield name
     finally:
         with server.connect(dbname="postgres") as db:
