@@ -323,7 +323,7 @@ final class LeaseCases extends Handler {
     try (var brief = new Fence(connector, SHORT, null)) {
       until(brief.key("app", "k").leader(owner -> {})::isLeader);
       same(true, starts.get(3) - starts.get(2) >= 7 * Timing.SECOND); // 6 s at most without it
-      same(1L, logged(" outage:  .*connectTimeout"));
+      same(1L, logged(" outage: .*connectTimeout"));
     } finally {
       end.complete(connect());
     }
