@@ -55,7 +55,7 @@ async def test_the_next_tick_ends_the_pause(open_session, awaits, monkeypatch):
 
 @only("postgresql")
 @in_loop
-async def test_a_tick_that_finds_its_key_busy_is_skipped_with_the_cause(open_session, awaits, caplog):
+async def test_a_tick_whose_key_is_busy_is_skipped_with_the_cause(open_session, awaits, caplog):
     caplog.set_level(logging.INFO, "fencedb")
     async with open_session(label="rival") as rival, open_session() as session:
         await do(rival.acquire("app", "a"))
