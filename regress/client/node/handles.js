@@ -148,7 +148,8 @@ test('each tick runs once, and a long run skips some', async (t) => {
 });
 
 test('a tick that finds its key busy is skipped, with the cause', async (t) => {
-  const key = newKey(), lines = [], logger = { warn() {}, info: ({ message }) => lines.push(message) };
+  const key = newKey(), lines = [];
+  const logger = { warn() {}, info: ({ message }) => lines.push(message) };
   await session(t, { label: 'rival' }).acquire('app', key);
   session(t, { logger }).every('app', key, '1s', assert.fail);
   await until(() => lines.some((line) => /skipped .* during the wait .*held by rival/.test(line)));
