@@ -9,7 +9,7 @@ import subprocess
 import variant
 from program import LONGEST, wait_until
 
-FENCE = os.environ.get("FENCE_COMMAND", variant.built("client/fence"))
+FENCE = variant.command()
 LEASE = "2s"  # expires soon, and is still renewed in time on a busy machine
 # It writes the ids of its two processes to `pids`, and runs until the file `go` exists, or
 # for about a minute, so that a failed test leaves nothing behind.

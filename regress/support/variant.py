@@ -25,6 +25,11 @@ def extension():
     return os.environ.get("FENCE_EXTENSION", str(TOP / "build/sqlite/fence.so"))
 
 
+def command() -> Path:
+    """The command under test. The builds for other servers have none of their own."""
+    return Path(os.environ.get("FENCE_COMMAND", built("client/fence")))
+
+
 def built(path):
     """Something of the build under test."""
     return TOP / os.environ.get("BUILD", "build") / path

@@ -199,7 +199,7 @@ def test_an_upgrade_gives_up_behind_an_open_grant(db):
 @pytest.mark.long
 @pytest.mark.parametrize("edition, version", [("sql", "0.5.0")])
 def test_the_command_says_to_repeat_the_upgrade(db):
-    command = [variant.built("client/fence"), "install", "--edition", "sql", "--url",
+    command = [variant.command(), "install", "--edition", "sql", "--url",
                db.server.url(user=db.installer, dbname=db.database)]
     with db.dump():
         done = subprocess.run(command, capture_output=True, text=True, timeout=LONGEST)

@@ -179,7 +179,7 @@ def test_the_history_begins_with_the_update(old):
 @pytest.mark.expects_in_log("lacks the fixes")
 def test_the_doctor_says_that_the_update_is_outstanding(old, version):
     def said():
-        command = subprocess.run([variant.built("client/fence"), "doctor", "--url", old.url()],
+        command = subprocess.run([variant.command(), "doctor", "--url", old.url()],
                                  capture_output=True, text=True)
         with connect(old) as db:
             hints = []

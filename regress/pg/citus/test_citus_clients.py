@@ -15,7 +15,7 @@ from scene import wait_until
 sys.path.append(str(variant.built("python-package")))
 import fencedb  # noqa: E402
 
-FENCE = str(variant.built("client/fence"))
+FENCE = str(variant.command())
 # The large entries need several pages.
 SIZES = [0, 3 << 20, 3 << 20, 3 << 20, 1]
 ON_NODE = f"""
