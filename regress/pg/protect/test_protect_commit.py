@@ -227,7 +227,9 @@ def test_of_many_who_would_lead_only_the_leader_acts(scene, server):  # M17, pai
             newest[0] = max(newest[0], epoch)
         except psycopg.Error as error:
             codes[error.sqlstate] += 1
-        time.sleep(0.004)
+        # After a fixed pause, a slow server would replace nearly every leader before its COMMIT.
+        acted = codes["acted"]
+        wait_until(lambda: codes["acted"] > acted or stop.is_set())
 
     def act(connection):
         epoch = newest[0]
