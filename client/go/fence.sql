@@ -1310,6 +1310,7 @@ DECLARE
   callers_timeout pg_catalog.text;
   waited_ms bigint;
   slice_ms bigint;
+  listed_at pg_catalog.timestamptz;
   pids integer[];
 BEGIN
   BEGIN
@@ -1331,6 +1332,7 @@ BEGIN
       HINT = 'retry; if that process is paused, end it with pg_terminate_backend';
   END IF;
   IF waited_ms >= 20 THEN  -- pg_locks is too expensive for an ordinary wait
+    listed_at := clock_timestamp();
     pids := fence_internal.lockers(me);
     -- The server would let the new owner lose, whose wait for our row began first.
     IF NOT takes AND fence_internal.waits_for_us(pids) THEN
@@ -1339,9 +1341,9 @@ BEGIN
         HINT = 'retry the transaction';
     END IF;
     slice_ms := least(slice_ms,
-      (fence_internal.evict(me,
-        ARRAY(SELECT unnest(pids)
-          EXCEPT SELECT fence_internal.honoured() WHERE purpose <> 'claim'))).due_ms);
+      (fence_internal.terminate_idle(me,
+        ARRAY(SELECT unnest(pids) EXCEPT SELECT fence_internal.honoured() WHERE purpose <> 'claim'),
+        listed_at, fence_internal.setting_ms('evict_after'))).due_ms);
   END IF;
   BEGIN
     PERFORM set_config('lock_timeout',
@@ -1411,9 +1413,22 @@ BEGIN
   RETURN true;
 END $$;
 
--- Terminates those sessions that had waited for their client for after_ms at listed_at. They have
--- begun no statement since, so each still has the lock for which it was listed, in the same
--- transaction. With an after_ms of NULL, it only tells which it can reach.
+-- Whether the session has neither begun nor ended a statement since state_change. The server reads
+-- a wait event later than the state, so a long statement that ends in between looks like a long
+-- wait for the client.
+-- [PUBLIC may execute]
+CREATE OR REPLACE FUNCTION fence_internal.is_unchanged(process integer, state_change timestamptz)
+RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM pg_stat_clear_snapshot();
+  RETURN EXISTS (SELECT FROM pg_stat_activity AS a
+    WHERE (a.pid, a.state_change) = (process, is_unchanged.state_change));
+END $$;
+
+-- Terminates those sessions that had waited for their client for after_ms at listed_at, which must
+-- be a time before the pids were read. They have begun no statement since, so each still has the
+-- lock for which it was listed, in the same transaction. With an after_ms of NULL, it only tells
+-- which it can reach.
 --
 -- spared are those that it could evict later, and due_ms is the time until the next of them is due,
 -- or NULL. unreached are those that a warning must name: neither the current role nor the login
@@ -1454,13 +1469,15 @@ BEGIN
           AND r.rolsuper
             <= (SELECT own.rolsuper FROM pg_roles AS own WHERE own.rolname = current_user)
           AND has_function_privilege('pg_terminate_backend(integer, bigint)', 'EXECUTE')
-        ORDER BY in_statement  -- the others' rows would be outdated after is_stalled
+        ORDER BY in_statement  -- is_stalled would keep the others waiting
       LOOP
         IF one.xact_start IS NULL THEN
           NULL;  -- its transaction has ended
         ELSIF (one.idle_ms >= after_ms) IS NOT TRUE THEN
           spared := spared || one.pid;
           due_ms := least(due_ms, after_ms - one.idle_ms);
+        ELSIF NOT fence_internal.is_unchanged(one.pid, one.state_change) THEN
+          spared := spared || one.pid;
         ELSIF one.in_statement
           AND NOT fence_internal.is_stalled(me, one.pid, one.state_change, after_ms)
         THEN
@@ -1478,16 +1495,6 @@ BEGIN
     EXCEPTION WHEN no_data_found OR insufficient_privilege THEN  -- fence_doctor reports the second
     END;
   END LOOP;
-END $$;
-
--- The same for a wait that has no wrapper, and so only the installer's privileges.
-CREATE OR REPLACE FUNCTION fence_internal.evict(me fence_internal.claimant, pids integer[],
-  OUT evicted integer[], OUT spared integer[], OUT due_ms bigint)
-LANGUAGE plpgsql AS $$
-BEGIN
-  SELECT t.evicted, t.spared, t.due_ms INTO evicted, spared, due_ms
-  FROM fence_internal.terminate_idle(me, pids, clock_timestamp(),
-    fence_internal.setting_ms('evict_after')) AS t;
 END $$;
 -- Eviction. Any role may see and terminate its own sessions, and an old and a new owner usually log
 -- in as the same role. So a call that evicts has a wrapper and a body, as callers.sql describes.
@@ -2890,11 +2897,17 @@ END $$;
 -- Locks that row after a brief wait, or after evicting an idle renewer.
 CREATE OR REPLACE FUNCTION fence_internal.lock_lease(me fence_internal.claimant)
 RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  listed_at pg_catalog.timestamptz;
 BEGIN
+  IF fence_internal.try_lock_lease(me, 20) THEN
+    RETURN true;
+  END IF;
+  listed_at := clock_timestamp();
   RETURN CASE
-    WHEN fence_internal.try_lock_lease(me, 20) THEN true
-    WHEN (fence_internal.evict(me, ARRAY(SELECT fence_internal.renewers(me)
-      EXCEPT SELECT fence_internal.honoured()))).evicted IS NULL THEN false
+    WHEN (fence_internal.terminate_idle(me,
+      ARRAY(SELECT fence_internal.renewers(me) EXCEPT SELECT fence_internal.honoured()),
+      listed_at, fence_internal.setting_ms('evict_after'))).evicted IS NULL THEN false
     ELSE fence_internal.try_lock_lease(me, 300) END;
 END $$;
 
@@ -6782,6 +6795,15 @@ BEGIN
   RETURN fence_internal.lease_left_ms(fence_internal.read_record(me));
 END $$;
 
+CREATE OR REPLACE FUNCTION fence_internal.evict(me fence_internal.claimant, pids integer[],
+  OUT evicted integer[], OUT spared integer[], OUT due_ms bigint)
+LANGUAGE plpgsql AS $$
+BEGIN
+  SELECT t.evicted, t.spared, t.due_ms INTO evicted, spared, due_ms
+  FROM fence_internal.terminate_idle(me, pids, clock_timestamp(),
+    fence_internal.setting_ms('evict_after')) AS t;
+END $$;
+
 CREATE OR REPLACE FUNCTION fence_internal.evict(pids integer[], OUT evicted integer[],
   OUT due_ms bigint)
 LANGUAGE plpgsql AS $$
@@ -7262,6 +7284,7 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
       ' bigint)',
     'fence_internal.sessions()',
     'fence_internal.is_stalled(fence_internal.claimant, integer, timestamptz, bigint)',
+    'fence_internal.is_unchanged(integer, timestamptz)',
     'fence_internal.terminate_idle(fence_internal.claimant, integer[], timestamptz, bigint)',
     'fence_internal.passes(regclass, text, boolean, boolean)',
     'fence_internal.owned_columns(regclass)',

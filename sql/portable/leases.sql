@@ -82,11 +82,17 @@ END $$;
 -- Locks that row after a brief wait, or after evicting an idle renewer.
 CREATE FUNCTION fence_internal.lock_lease(me fence_internal.claimant)
 RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  listed_at timestamptz;
 BEGIN
+  IF fence_internal.try_lock_lease(me, 20) THEN
+    RETURN true;
+  END IF;
+  listed_at := clock_timestamp();
   RETURN CASE
-    WHEN fence_internal.try_lock_lease(me, 20) THEN true
-    WHEN (fence_internal.evict(me, ARRAY(SELECT fence_internal.renewers(me)
-      EXCEPT SELECT fence_internal.honoured()))).evicted IS NULL THEN false
+    WHEN (fence_internal.terminate_idle(me,
+      ARRAY(SELECT fence_internal.renewers(me) EXCEPT SELECT fence_internal.honoured()),
+      listed_at, fence_internal.setting_ms('evict_after'))).evicted IS NULL THEN false
     ELSE fence_internal.try_lock_lease(me, 300) END;
 END $$;
 

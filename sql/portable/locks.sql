@@ -241,6 +241,7 @@ DECLARE
   callers_timeout text;
   waited_ms bigint;
   slice_ms bigint;
+  listed_at timestamptz;
   pids integer[];
 BEGIN
   BEGIN
@@ -262,6 +263,7 @@ BEGIN
       HINT = 'retry; if that process is paused, end it with pg_terminate_backend';
   END IF;
   IF waited_ms >= 20 THEN  -- pg_locks is too expensive for an ordinary wait
+    listed_at := clock_timestamp();
     pids := fence_internal.lockers(me);
     -- The server would let the new owner lose, whose wait for our row began first.
     IF NOT takes AND fence_internal.waits_for_us(pids) THEN
@@ -270,9 +272,9 @@ BEGIN
         HINT = 'retry the transaction';
     END IF;
     slice_ms := least(slice_ms,
-      (fence_internal.evict(me,
-        ARRAY(SELECT unnest(pids)
-          EXCEPT SELECT fence_internal.honoured() WHERE purpose <> 'claim'))).due_ms);
+      (fence_internal.terminate_idle(me,
+        ARRAY(SELECT unnest(pids) EXCEPT SELECT fence_internal.honoured() WHERE purpose <> 'claim'),
+        listed_at, fence_internal.setting_ms('evict_after'))).due_ms);
   END IF;
   BEGIN
     PERFORM set_config('lock_timeout',

@@ -19,6 +19,15 @@ BEGIN
   RETURN fence_internal.lease_left_ms(fence_internal.read_record(me));
 END $$;
 
+CREATE FUNCTION fence_internal.evict(me fence_internal.claimant, pids integer[],
+  OUT evicted integer[], OUT spared integer[], OUT due_ms bigint)
+LANGUAGE plpgsql AS $$
+BEGIN
+  SELECT t.evicted, t.spared, t.due_ms INTO evicted, spared, due_ms
+  FROM fence_internal.terminate_idle(me, pids, clock_timestamp(),
+    fence_internal.setting_ms('evict_after')) AS t;
+END $$;
+
 CREATE FUNCTION fence_internal.evict(pids integer[], OUT evicted integer[], OUT due_ms bigint)
 LANGUAGE plpgsql AS $$
 BEGIN

@@ -52,9 +52,22 @@ BEGIN
   RETURN true;
 END $$;
 
--- Terminates those sessions that had waited for their client for after_ms at listed_at. They have
--- begun no statement since, so each still has the lock for which it was listed, in the same
--- transaction. With an after_ms of NULL, it only tells which it can reach.
+-- Whether the session has neither begun nor ended a statement since state_change. The server reads
+-- a wait event later than the state, so a long statement that ends in between looks like a long
+-- wait for the client.
+-- [PUBLIC may execute]
+CREATE FUNCTION fence_internal.is_unchanged(process integer, state_change timestamptz)
+RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM pg_stat_clear_snapshot();
+  RETURN EXISTS (SELECT FROM pg_stat_activity AS a
+    WHERE (a.pid, a.state_change) = (process, is_unchanged.state_change));
+END $$;
+
+-- Terminates those sessions that had waited for their client for after_ms at listed_at, which must
+-- be a time before the pids were read. They have begun no statement since, so each still has the
+-- lock for which it was listed, in the same transaction. With an after_ms of NULL, it only tells
+-- which it can reach.
 --
 -- spared are those that it could evict later, and due_ms is the time until the next of them is due,
 -- or NULL. unreached are those that a warning must name: neither the current role nor the login
@@ -95,13 +108,15 @@ BEGIN
           AND r.rolsuper
             <= (SELECT own.rolsuper FROM pg_roles AS own WHERE own.rolname = current_user)
           AND has_function_privilege('pg_terminate_backend(integer, bigint)', 'EXECUTE')
-        ORDER BY in_statement  -- the others' rows would be outdated after is_stalled
+        ORDER BY in_statement  -- is_stalled would keep the others waiting
       LOOP
         IF one.xact_start IS NULL THEN
           NULL;  -- its transaction has ended
         ELSIF (one.idle_ms >= after_ms) IS NOT TRUE THEN
           spared := spared || one.pid;
           due_ms := least(due_ms, after_ms - one.idle_ms);
+        ELSIF NOT fence_internal.is_unchanged(one.pid, one.state_change) THEN
+          spared := spared || one.pid;
         ELSIF one.in_statement
           AND NOT fence_internal.is_stalled(me, one.pid, one.state_change, after_ms)
         THEN
@@ -119,14 +134,4 @@ BEGIN
     EXCEPTION WHEN no_data_found OR insufficient_privilege THEN  -- fence_doctor reports the second
     END;
   END LOOP;
-END $$;
-
--- The same for a wait that has no wrapper, and so only the installer's privileges.
-CREATE FUNCTION fence_internal.evict(me fence_internal.claimant, pids integer[],
-  OUT evicted integer[], OUT spared integer[], OUT due_ms bigint)
-LANGUAGE plpgsql AS $$
-BEGIN
-  SELECT t.evicted, t.spared, t.due_ms INTO evicted, spared, due_ms
-  FROM fence_internal.terminate_idle(me, pids, clock_timestamp(),
-    fence_internal.setting_ms('evict_after')) AS t;
 END $$;
