@@ -169,7 +169,7 @@ inline void remove_holders(Holders* holders, const Holders& others) {
 }
 
 // Whether another session of this database began before the library's file was installed, and so
-// may have loaded an earlier release.
+// may have loaded an earlier release. An autovacuum worker writes no key, and does not count.
 bool has_older_session();
 
 // False if every other transaction in this database has changed its state within

@@ -65,7 +65,7 @@ bool has_older_session() {
   for (int i = 0; i < MaxBackends; ++i) {
     const volatile PgBackendStatus& one = compat::all_statuses()[i];
     if (one.st_procpid > 0 && one.st_procpid != MyProcPid && one.st_databaseid == MyDatabaseId &&
-        one.st_proc_start_timestamp < installed) {
+        one.st_backendType != B_AUTOVAC_WORKER && one.st_proc_start_timestamp < installed) {
       return true;
     }
   }
