@@ -321,15 +321,16 @@ class Rival(Writer):
         if self.chance(0.1):
             self.db.rows("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
             self.db.rows("SELECT 1")
-        if self.owner and self.chance(0.3):
-            self.write(self.owner)
+        wrote = self.owner and self.chance(0.7) and self.write(self.owner)
         self.dawdle()
-        if self.chance(0.2):
+        # Only after a write does the rollback have an assertion to restore.
+        if self.chance(0.7 if wrote else 0.1):
             self.db.rows("SAVEPOINT s")
             self.write(self.claim(key)[0])
             self.db.rows("ROLLBACK TO s; RELEASE s")
-            self.dawdle()
-            if self.chance(0.5):
+            if wrote:  # a rival needs time to take the key, and to read it
+                time.sleep(self.random.random() * 0.05)
+            if self.chance(0.7):
                 self.db.rows("COMMIT")
                 return
         owner, tail = self.claim(key)
