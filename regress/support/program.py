@@ -21,6 +21,12 @@ def wait_until(condition, seconds=LONGEST):
     return result
 
 
+def wait_for_count(count, least):
+    """Fails only if the count stops growing, so that it asserts no throughput."""
+    while (seen := count()) < least:
+        wait_until(lambda: count() > seen)
+
+
 class Program:
     def __init__(self, command, output=None, environment=None, takes_orders=False,
                  own_session=False):

@@ -5,6 +5,7 @@ from collections import Counter
 from pathlib import Path
 
 from pg.contender import Contenders, overlapping
+from program import wait_for_count
 from scene import Background, wait_until
 
 
@@ -13,7 +14,7 @@ def test_eight_contenders_share_a_hot_key(scene, lock, tmp_path):
     with Contenders(8, tmp_path, keys=[lock.key], homes={"local": home}) as contenders:
         wait_until(lambda: len({note.member for note in contenders.notes("had")}) == 8)
         all_there = time.monotonic()
-        wait_until(lambda: len(contenders.notes("had", all_there)) > 2000, 120)
+        wait_for_count(lambda: len(contenders.notes("had", all_there)), 2000)
         tenures, codes = contenders.finish()
     assert codes == {}
     assert overlapping(tenures) == []

@@ -7,6 +7,7 @@ from collections import Counter
 
 import psycopg
 import pytest
+from program import wait_for_count
 from protected import assert_sql, make_table, rows, update_sql, write
 from scene import Background, code_of, repeat_until, wait_until
 
@@ -247,7 +248,7 @@ def test_of_many_who_would_lead_only_the_leader_acts(scene, server):  # M17, pai
     for thread in threads:
         thread.start()
     try:
-        wait_until(lambda: codes["acted"] > 300 and codes["ZF001"] > 100 and newest[0] > 100, 60)
+        wait_for_count(lambda: min(codes["acted"] // 3, codes["ZF001"], newest[0]), 100)
     finally:
         stop.set()
         for thread in threads:

@@ -3,13 +3,13 @@ between its last append and COMMIT nothing is kept, here or elsewhere."""
 import itertools
 import random
 import threading
-import time
 from collections import Counter
 
 import psycopg
 import pytest
 from app_scene import EVICTS_ON_BOTH_EDITIONS
 from pgserver import Server
+from program import wait_for_count
 from scene import Background, Scene, code_of, evict, owner, repeat_until, wait_until
 
 
@@ -264,7 +264,12 @@ def test_commits_in_opposite_order_beside_claims_do_not_deadlock(scene):  # M22
             current[0] = max(current[0], epoch)
         except psycopg.Error as error:
             codes[error.sqlstate] += 1
-        time.sleep(0.005)
+
+    def claim_after_a_commit(connection, order):
+        """At a fixed pace, a slow server would replace nearly every owner before its COMMIT."""
+        committed = codes["committed"]
+        wait_until(lambda: codes["committed"] > committed or stop.is_set())
+        claim_both(connection, order)
 
     def write_both(connection, order):
         epoch, idx = current[0], next(numbers)
@@ -279,13 +284,14 @@ def test_commits_in_opposite_order_beside_claims_do_not_deadlock(scene):  # M22
             connection.execute("ROLLBACK")
 
     claim_both(scene.observer, (0, 1))
-    work = [(write_both, (0, 1)), (write_both, (1, 0)), (claim_both, (0, 1)), (claim_both, (1, 0))]
+    work = itertools.product([write_both, claim_after_a_commit], [(0, 1), (1, 0)])
     threads = [threading.Thread(target=repeat_until, args=(
         stop, lambda f=f, c=scene.connect(), o=o: f(c, o))) for f, o in work]
     for thread in threads:
         thread.start()
     try:
-        wait_until(lambda: codes["committed"] > 1000 and codes["ZF001"] > 10 and current[0] > 300, 60)
+        wait_for_count(lambda: min(codes["committed"], 3 * current[0]), 1000)
+        wait_until(lambda: codes["ZF001"] > 10)
     finally:
         stop.set()
         for thread in threads:
