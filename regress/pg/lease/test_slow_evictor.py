@@ -1,5 +1,5 @@
-"""A busy machine can stop the evictor between any two of its steps. Meanwhile, the session that it
-has looked at goes on, and must not be terminated for what it did before."""
+"""A busy machine can stop the SQL edition's evictor between any two steps. Meanwhile, the session
+that it has looked at goes on, and must not be terminated for what it did before."""
 import contextlib
 
 import pytest
