@@ -119,6 +119,33 @@ const Database& server() {
   return database;
 }
 
+std::string create_database(const std::string& name, const std::string& original) {
+  server().query("CREATE DATABASE " + name + " TEMPLATE " + original + " STRATEGY file_copy" +
+                 (sql_edition() == nullptr ? "" : " OWNER installer"));
+  return "postgresql:///" + name;
+}
+
+void install(const std::string& url) {
+  if (sql_edition() != nullptr) {
+    install_sql_edition(url);  // which Options::install must then accept
+  }
+  Options options;
+  options.install = true;
+  Database::open(url, Fencing::required, options);
+}
+
+// A database with Fence, which all test programs on this server copy because that is faster than
+// installing. A copy needs the original to have no session, and a pooler would keep one.
+std::string installed_template() {
+  const std::string name = "fence_client_template";
+  if (server().query("SELECT 1 FROM pg_database WHERE datname = $1", {name}).rows.empty()) {
+    install(create_database(name, "template1"));
+    server().query(
+        "SELECT pg_terminate_backend(pid, 30000) FROM pg_stat_activity WHERE datname = $1", {name});
+  }
+  return name;
+}
+
 }  // namespace
 
 Scene::Scene() = default;
@@ -133,28 +160,28 @@ Scene::~Scene() {
   }
 }
 
-std::string Scene::make_empty() {
+std::string Scene::make_empty() { return make_copy("template1"); }
+
+std::string Scene::make_copy(const std::string& original) {
   static int made = 0;
   const std::string name =
-      "fence_client_" + std::to_string(getpid()) + "_" + std::to_string(++made);
+      "fence_client_test_" + std::to_string(getpid()) + "_" + std::to_string(++made);
   if (on_sqlite()) {
     std::filesystem::create_directory(made_.emplace_back(testing::TempDir() + name));
     std::fclose(std::fopen((made_.back() + "/db").c_str(), "w"));
     return "sqlite:" + made_.back() + "/db";
   }
-  server().query("CREATE DATABASE " + made_.emplace_back(name) +
-                 (sql_edition() == nullptr ? "" : " OWNER installer"));
-  return "postgresql:///" + name;
+  return create_database(made_.emplace_back(name), original);
 }
 
 std::string Scene::make_installed() {
-  std::string at = make_empty();
-  if (sql_edition() != nullptr) {
-    install_sql_edition(at);  // which Options::install must then accept
+  if (on_sqlite()) {
+    std::string at = make_empty();
+    install(at);
+    return at;
   }
-  Options options;
-  options.install = true;
-  Database::open(at, Fencing::required, options);
+  std::string at = make_copy(installed_template());
+  Database::open(as_administrator(at), Fencing::unfenced).query("SELECT fence.fence_test_reset()");
   return at;
 }
 

@@ -98,6 +98,8 @@ class Scene : public testing::TestWithParam<Engine> {
   void expect_latched(const Log& log, const std::string& as);
 
  private:
+  std::string make_copy(const std::string& original);
+
   struct Hook {
     Trace moment;
     std::string text;

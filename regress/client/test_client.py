@@ -8,7 +8,6 @@ import subprocess
 import pytest
 import variant
 from commands import succeed
-from marks import first_in_gate
 from pgserver import Server
 from pooler import PORT, Pooler
 from release import VERSIONS
@@ -45,7 +44,8 @@ def each_release(request):
     return request.param
 
 
-@pytest.fixture(name="old_program", scope="module", params=first_in_gate(["relinked", "recompiled"]))
+@pytest.fixture(name="old_program", scope="module",
+                params=["relinked", pytest.param("recompiled", marks=pytest.mark.long)])
 def program_written_for_a_release(release, request, tmp_path_factory):
     """With the headers of that release, it stands for a binary that meets a newer library."""
     folder, library = tmp_path_factory.mktemp("program"), variant.built("client")

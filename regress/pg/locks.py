@@ -6,6 +6,7 @@ from typing import NamedTuple
 import psycopg
 from pgserver import Server
 from scene import code_of, owner
+from templates import RESET, copy_database, template
 
 SCOPE = "locks"
 DATABASES = itertools.count(1)
@@ -18,11 +19,12 @@ class Database:
     """Of a server, for who changes the membership, which ends all delegations: stands where a
     server does."""
 
-    def __init__(self, server):
+    def __init__(self, server, installs_anew=False):
         self.server = server
-        self.name = f"home{next(DATABASES)}"
-        server.sql(f"CREATE DATABASE {self.name}", "postgres")
-        self.sql("CREATE EXTENSION fence")
+        self.name = f"test_home{next(DATABASES)}"
+        copy_database(server, "template1" if installs_anew else template(server), self.name)
+        with self.connect() as session:
+            session.execute("CREATE EXTENSION fence" if installs_anew else RESET)
 
     def sql(self, text):
         return self.server.sql(text, self.name)

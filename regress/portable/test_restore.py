@@ -3,7 +3,6 @@ import psycopg
 import pytest
 import release
 from copies import outcome
-from marks import first_in_gate
 from portable.sample import (RELEASES, SUPERUSER, Database, acquire, append, assert_fenced, claim,
                              new_database)
 from release import A, B
@@ -88,7 +87,8 @@ def test_a_restored_entry_is_not_checked_as_an_append_of_the_same_transaction_id
         assert target.ask(INSTALLER, "SELECT count(*) FROM oplog_entries") == 100
 
 
-@pytest.mark.parametrize("how", first_in_gate(COPIES))
+@pytest.mark.long(but="plain")
+@pytest.mark.parametrize("how", COPIES)
 def test_a_copy_is_whole_and_writes_only_after_adoption(source, target, how):
     COPIES[how](source, target)
     assert target.views() == source.views()

@@ -6,7 +6,7 @@ import os
 import re
 from fnmatch import fnmatch
 from pathlib import Path
-from typing import Any, Iterable, Optional
+from typing import Any, Generator, Optional
 
 import pytest
 
@@ -39,16 +39,10 @@ ONLY_DEBIANS_SERVER = (
     "*/test_doctor.py::test_setting_that_takes_a_restart")
 # These parts read only the files that name their marks. Collecting all would take each worker
 # 12 s, and the other builds lack some of what the other files import.
-WORDS = {"quick": r"\bquick\b", "mutants": "mutants",
+WORDS = {"quick": r"\bquick\b", "mutants": "mutants", "pg19": "pg19", "majors": "majors",
          **dict.fromkeys(("asserts", "pg18"), "every_build|needs_server"),
          **dict.fromkeys(("newest", "oldest"), r"mark\.newest")}
 SUITES = Path(__file__).parents[1]
-
-
-def first_in_gate(values: Iterable[Any]) -> list[Any]:
-    """The values as a test's parameters. All but the first are long."""
-    return [pytest.param(one, marks=pytest.mark.long if number else ())
-            for number, one in enumerate(values)]
 
 
 def is_in(name: str, patterns: tuple[str, ...]) -> bool:
@@ -81,11 +75,14 @@ def builds_of(item: pytest.Item) -> tuple[set[str], set[str]]:
     return ({"main", *servers}, set()) if mark("every_build") else ({"main"}, repeats)
 
 
+def has_parameter(item: pytest.Item, parameter: str) -> bool:
+    return f"-{parameter}-" in f"-{item.name.partition('[')[2].removesuffix(']')}-"
+
+
 def parts_of(item: pytest.Item) -> set[str]:
     """The mark long wins over quick, wherever each stands."""
-    parameters = item.name.partition("[")[2].removesuffix("]")
     long = [mark for mark in item.iter_markers("long")
-            if "but" not in mark.kwargs or f"-{mark.kwargs['but']}-" not in f"-{parameters}-"]
+            if "but" not in mark.kwargs or not has_parameter(item, mark.kwargs["but"])]
     if named := {part for mark in long for part in mark.args}:
         return named
     if long and item.nodeid.startswith("client/scenes/"):
@@ -121,6 +118,17 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> Optio
     return not any(may_hold(path, part) for path in (collection_path, *collection_path.rglob("*"))
                    if re.fullmatch(r"test_.*\.py|.*\.cc", path.name)
                    for part in config.option.part) or None
+
+
+@pytest.hookimpl(hookwrapper=True)  # type: ignore[misc]  # Debian's pluggy has no types
+def pytest_pycollect_makeitem(name: str) -> Generator[None, Any, None]:
+    """Otherwise a renamed parameter would take a whole test out of the gate, unnoticed."""
+    made = (yield).get_result()
+    spared = [(mark.kwargs["but"], item) for item in (made if isinstance(made, list) else [])
+              for mark in item.iter_markers("long") if "but" in mark.kwargs]
+    matched = {but for but, item in spared if has_parameter(item, but)}
+    for but in {but for but, _ in spared} - matched:
+        pytest.fail(f"long(but={but!r}) matches no case of {name}", pytrace=False)
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

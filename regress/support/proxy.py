@@ -29,7 +29,7 @@ input. The first five orders are spent on the next request with TEXT in it:
     count TEXT        how many requests have had TEXT in them, since the first such order
     swallowed [TEXT]  how many requests, with TEXT in them, silent connections have not passed
     syncs             how many Sync messages have passed
-    trips             how many round trips have begun: requests that follow an answer
+    trips             how many round trips have begun: requests that follow an answer, except Terminate
 """
 import contextlib
 import os
@@ -114,7 +114,7 @@ class Proxy:
     def fate_of(self, request, link):
         with self.lock:
             self.syncs += request.count(SYNC)
-            self.trips += not link.asking
+            self.trips += not link.asking and request != TERMINATE
             link.asking = True
             for text in self.counted:
                 self.counted[text] += text in request

@@ -2,11 +2,14 @@
 internal error or a crash. A test that provokes one names it:
 
     @pytest.mark.expects_in_log("canceling wait for synchronous replication")
+
+A test that fails for any reason shows the last lines that the servers logged during it.
 """
 import os
 import re
 import shutil
 import tempfile
+from collections import deque
 from pathlib import Path
 from typing import Any, Generator, Iterator
 
@@ -27,6 +30,8 @@ ALREADY_GONE = r"PID \d+ is not a PostgreSQL (backend|server) process"
 # The launcher allows a worker one autovacuum_naptime, which a test may have set to a second.
 BUSY_MACHINE = "worker took too long to start"
 
+SHOWN_LINES = 100
+
 
 class Logs:
     """The logs of all servers that this process and its children start."""
@@ -35,6 +40,7 @@ class Logs:
         self.folder = Path(tempfile.mkdtemp(prefix="fence-logs-"))
         self.folder.chmod(0o1777)  # some tests start a server as another user
         self.read_up_to: dict[Path, int] = {}
+        self.last_lines: dict[Path, deque[str]] = {}  # of the running test
 
     def new_lines(self) -> Iterator[str]:
         for path in self.folder.iterdir():
@@ -44,7 +50,9 @@ class Logs:
                     log.seek(begin)
                     whole_lines = log.read().rpartition(b"\n")
                 self.read_up_to[path] = begin + len(whole_lines[0]) + len(whole_lines[1])
-                yield from whole_lines[0].decode(errors="replace").split("\n")
+                lines = whole_lines[0].decode(errors="replace").split("\n")
+                self.last_lines.setdefault(path, deque(maxlen=SHOWN_LINES)).extend(lines)
+                yield from lines
 
 
 LOGS = pytest.StashKey[Logs]()
@@ -63,12 +71,18 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     marks = item.iter_markers("expects_in_log")
     expected = [*AFTER_A_CRASH, ALREADY_GONE, BUSY_MACHINE,
                 *(pattern for mark in marks for pattern in mark.args)]
-    found = [line[:300] for line in item.config.stash[LOGS].new_lines()
+    logs = item.config.stash[LOGS]
+    found = [line[:300] for line in logs.new_lines()
              if ALARMING.search(line) and not any(re.search(one, line) for one in expected)]
-    if not found:
-        return
-    text = "\n".join([f"unexpected lines in a server's log ({len(found)}):", *found[:10]])
+    if found:
+        text = "\n".join([f"unexpected lines in a server's log ({len(found)}):", *found[:10]])
+        if report.failed:
+            report.sections.append(("server log", text))
+        else:
+            report.outcome, report.longrepr = "failed", text
     if report.failed:
-        report.sections.append(("server log", text))
-    else:
-        report.outcome, report.longrepr = "failed", text
+        for path, lines in logs.last_lines.items():
+            report.sections.append((f"end of the log of server {path.name}",
+                                    "\n".join(line[:300] for line in lines)))
+    if report.when == "teardown":
+        logs.last_lines.clear()

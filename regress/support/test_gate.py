@@ -1,6 +1,7 @@
 """What the gate and `make check-all` must not leave out. The tests of the mutants require the same
 for their witnesses."""
 import re
+import sys
 
 import gate
 import pytest
@@ -29,6 +30,15 @@ def test_a_long_or_missing_test_counts_as_left_out():
     long, missing, present = (("support/test_tidy.py", name)
                               for name in ("test_paths", "test_unknown", "test_client"))
     assert gate.left_out([long, missing, present]) == [long, missing]
+
+
+def test_a_but_that_matches_no_case_is_an_error(tmp_path):
+    (tmp_path / "test_probe.py").write_text(
+        'import pytest\n@pytest.mark.long(but="sql")\n'
+        '@pytest.mark.parametrize("engine", ["sqlite"])\ndef test_probe(engine): pass\n')
+    status, output = run(sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-p", "marks",
+                         "--rootdir", tmp_path, tmp_path)
+    assert status != 0 and "long(but='sql') matches no case of test_probe" in output
 
 
 def test_check_all_runs_every_part_that_has_a_test():

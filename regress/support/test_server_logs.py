@@ -33,6 +33,10 @@ def test_expected(server):
 def test_server_that_is_gone():
     with Server(extension=False) as own:
         provoke(own, "WARNING 'probe'")
+
+def test_other_failure(server):
+    server.sql("DO $$ BEGIN FOR n IN 1..150 LOOP RAISE LOG 'line %', n; END LOOP; END $$")
+    pytest.fail("probe")
 '''
 
 
@@ -41,4 +45,6 @@ def test_an_unexpected_line_fails_the_test_that_caused_it(tmp_path):
     _, printed = run(sys.executable, "-m", "pytest", "-q", "-rf", "-p", "no:cacheprovider",
                      "-p", "server_logs", "--rootdir", tmp_path, tmp_path / "test_probe.py")
     assert re.findall(r"^FAILED .*::test_(\w+)", printed, re.M) == [
-        "warning", "internal_error", "server_that_is_gone"], printed
+        "warning", "internal_error", "server_that_is_gone", "other_failure"], printed
+    shown = re.findall(r"LOG:  line (\d+)", printed)
+    assert shown[-1] == "150" and "1" not in shown and "LOG:  nothing" not in printed

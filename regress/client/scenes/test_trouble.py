@@ -11,7 +11,6 @@ from client.scenes.fleet_stage import NEVER, Fleet, held_by
 from client.scenes.scene_stage import (ON_POSTGRESQL, SHORT, STEADY, holds_for, minimal, plays,
                                        stage_on)
 from databases import open_database
-from marks import first_in_gate
 from program import wait_until
 
 # All of PostgreSQL's classes but success, and some codes of Fence.
@@ -52,7 +51,8 @@ def roles(stage):
 
 @pytest.mark.long(but="python")
 @pytest.mark.expects_in_log("trouble|at RAISE")  # XX000 is among them
-@pytest.mark.parametrize("third", first_in_gate(range(3)))
+@pytest.mark.long(but="0")
+@pytest.mark.parametrize("third", range(3))
 @plays("sql")
 @minimal
 def test_no_error_ends_a_call_whose_campaign_has_been_answered(client, own, start, third):

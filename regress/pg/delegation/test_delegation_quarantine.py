@@ -61,7 +61,7 @@ class Outside:
 
 @pytest.fixture(name="outside")
 def make_outside(own):
-    database = Database(own)
+    database = Database(own, installs_anew=True)
     yield Outside(own, database)
     database.drop()
 

@@ -10,7 +10,6 @@ from client import comparison
 from client.java.mutant import mutated
 from commands import succeed
 from java_programs import CLIENT, QUICK_START, class_path, java_command, jdk_tool
-from marks import first_in_gate
 from pghost import free_port
 from pgserver import TOP, Server
 from sql_edition import INSTALLER, SqlServer
@@ -104,7 +103,8 @@ def test_a_removed_rule_is_noticed(rule, tmp_path):
     assert (tmp_path / case).read_text() != "passed"
 
 
-@pytest.mark.parametrize("boot", first_in_gate(["boot3", "boot4"]))
+@pytest.mark.long(but="boot3")
+@pytest.mark.parametrize("boot", ["boot3", "boot4"])
 def test_one_annotation_is_enough_without_aspectj_jpa_or_shedlock(boot):
     with database("sql") as options:
         output = succeed(*command("shop.Bare", boot, options, BARE.match))
