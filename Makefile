@@ -51,8 +51,9 @@ endif
 
 # ---- compiling -------------------------------------------------------------
 
-WARNINGS := -Wall -Wextra -Werror -Wshadow -Wconversion -Wno-sign-conversion -Wundef -Wformat=2 \
-  -Wnon-virtual-dtor -Woverloaded-virtual
+# regress/suites.mk sets FENCE_WERROR for the tests. A newer compiler must not stop a user's build.
+WARNINGS := -Wall -Wextra -Wshadow -Wconversion -Wno-sign-conversion -Wundef -Wformat=2 \
+  -Wnon-virtual-dtor -Woverloaded-virtual $(FENCE_WERROR)
 # -g1 is enough for a backtrace with line numbers. For a debugger, pass CXXFLAGS='-Og -g'.
 CXXFLAGS ?= -O2 -g1
 DEFINES := -DFENCE_VERSION='"$(VERSION)"' \
@@ -93,10 +94,10 @@ $(BUILD)/obj/static/%.o: %.cc Makefile | $(SQL)
 	@mkdir -p $(@D)
 	$(CXX) $(LIBRARY) $(PRECOMPILED_STANDARD:%=-include %) -DSQLITE_CORE $(EXTRA_CXXFLAGS) -c $< -o $@
 
-# Reading these standard headers is over a third of the time that a file takes, so g++ does it once.
+# Reading these standard headers is over a third of the time that a file takes, so it is done once.
 # A test build that compiles only a file or two leaves PRECOMPILED_STANDARD empty.
 COMMON_HEADERS := algorithm cstdint cstring new string_view
-PRECOMPILED_STANDARD := $(if $(filter g++,$(CXX)),$(BUILD)/obj/standard.h)
+PRECOMPILED_STANDARD := $(if $(filter g++ clang++,$(CXX)),$(BUILD)/obj/standard.h)
 $(CORE_OBJ) $(EXT_OBJ) $(STATIC_OBJ): | $(PRECOMPILED_STANDARD:%=%.gch)
 $(BUILD)/obj/standard.h.gch: Makefile
 	@mkdir -p $(@D)
@@ -123,11 +124,12 @@ $(SQL): $(BUILD)/obj/%.inc: %.sql scripts/embed-sql.awk
 
 # ---- SQLite ----------------------------------------------------------------
 
-sqlite: $(addprefix $(BUILD)/sqlite/,fence.$(SO) libfence.a fence_sqlite.h)  ## build the SQLite extension
+LOADABLE := $(BUILD)/sqlite/fence.$(SO)
+sqlite: $(LOADABLE) $(addprefix $(BUILD)/sqlite/,libfence.a fence_sqlite.h)  ## build the SQLite extension
 
 # Linked by the C driver and without libsqlite3: SQLite hands its functions over
 # when it loads the library. Debug information goes into a file beside it.
-$(BUILD)/sqlite/fence.$(SO): $(CORE_OBJ) $(EXT_OBJ) sqlite_ext/exports.map
+$(LOADABLE): $(CORE_OBJ) $(EXT_OBJ) sqlite_ext/exports.map
 	@mkdir -p $(@D)
 	$(LINK_SHARED) -o $@ $(CORE_OBJ) $(EXT_OBJ) $(SYSTEM_LIBS) $(LDFLAGS) $(EXTRA_LDFLAGS)
 ifneq ($(SO),dylib)  # Apple's linker leaves it in the objects
@@ -165,12 +167,12 @@ uninstall: uninstall-client  ## remove the installed files
 FILE = $(BUILD)/fence.db
 sqlite-shell:  ## open FILE=build/fence.db in the sqlite3 shell with Fence loaded
 	@scripts/deps sqlite-shell
-	@$(MAKE) --no-print-directory -s -j$(JOBS) sqlite
-	@sqlite3 -cmd '.load $(BUILD)/sqlite/fence.$(SO)' '$(FILE)' || :  # it fails where a statement did
+	@$(MAKE) --no-print-directory -s -j$(JOBS) $(LOADABLE)
+	@sqlite3 -cmd '.load $(LOADABLE)' '$(FILE)' || :  # it fails where a statement did
 
 demo:  ## show a paused owner's write being refused, on SQLite
 	@scripts/deps demo
-	@$(MAKE) --no-print-directory -s -j$(JOBS) sqlite
+	@$(MAKE) --no-print-directory -s -j$(JOBS) $(LOADABLE)
 	@$(PYTHON) examples/demo/paused_writer.py
 
 # ---- PostgreSQL ------------------------------------------------------------

@@ -314,8 +314,9 @@ FROM (VALUES ('evict_after', 1000, 100, 3600000), ('commit_wait', 10000, 10, 360
   ('failover_wait', 60000, 0, 86400000), ('history_rows', 16, 0, 1000)) AS d(
   name, fallback, lowest, highest);
 END IF;
-CREATE OR REPLACE FUNCTION fence_internal.setting_ms(name text) RETURNS bigint STABLE LANGUAGE
-  plpgsql AS $$
+-- It is VOLATILE so that its snapshot follows its table lock; see reads.sql.
+CREATE OR REPLACE FUNCTION fence_internal.setting_ms(name text) RETURNS bigint LANGUAGE plpgsql AS
+  $$
 BEGIN
   RETURN (SELECT s.value FROM fence_internal.setting_value AS s WHERE s.name = setting_ms.name);
 END $$;
@@ -1277,7 +1278,7 @@ BEGIN
       UNION SELECT unnest(pg_blocking_pids(b.pid)) FROM blocker AS b) TABLE blocker);
 END $$;
 
-CREATE OR REPLACE FUNCTION fence_internal.lock_wait_ms() RETURNS bigint STABLE LANGUAGE sql
+CREATE OR REPLACE FUNCTION fence_internal.lock_wait_ms() RETURNS bigint LANGUAGE sql
 RETURN least(fence_internal.setting_ms('commit_wait'),
   nullif(extract(epoch FROM current_setting('lock_timeout')::interval) * 1000, 0));
 
@@ -3242,9 +3243,9 @@ JOIN fence_internal.lease AS l USING (namespace, key, epoch),
 WHERE h.released;
 END IF;
 
+-- It is VOLATILE for the same reason as setting_ms.
 -- [no search_path]
-CREATE OR REPLACE FUNCTION fence_internal.history_rows() RETURNS bigint STABLE LANGUAGE plpgsql AS
-  $$
+CREATE OR REPLACE FUNCTION fence_internal.history_rows() RETURNS bigint LANGUAGE plpgsql AS $$
 BEGIN
   RETURN (SELECT s.value FROM fence_internal.setting_value AS s WHERE s.name = 'history_rows');
 END $$;
@@ -4789,6 +4790,24 @@ BEGIN
       'pass UTF-8 text of 1 to 255 bytes without NUL'], me.ns, me.key), NULL);
 END $$;
 -- oplog_read and oplog_keys. Each is a wrapper and a body, as callers.sql describes.
+--
+-- They are STABLE, so their snapshot is older than their table locks. REPACK (CONCURRENTLY) gives a
+-- table a new file whose rows no older snapshot sees. So an empty result is read again if that has
+-- happened, through a VOLATILE function, which takes a new snapshot.
+
+-- No plan outlives the server, so this is IMMUTABLE, and before 19 the planner removes the check.
+CREATE OR REPLACE FUNCTION fence_internal.has_repack() RETURNS boolean IMMUTABLE LANGUAGE sql
+RETURN current_setting('server_version_num')::integer >= 190000;
+
+-- Whether a table's file is not the one that the snapshot sees, and a new snapshot is possible.
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.missed_new_file(VARIADIC tables regclass[])
+RETURNS boolean STABLE LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN fence_internal.reads_latest() AND EXISTS (
+    SELECT FROM pg_class AS c
+    WHERE c.oid = ANY (tables) AND c.relfilenode <> pg_relation_filenode(c.oid));
+END $$;
 
 -- [PUBLIC may execute] It checks what its released function does.
 CREATE OR REPLACE FUNCTION fence_internal.read_log(invoker fence_internal.invoker, namespace text,
@@ -4815,6 +4834,21 @@ BEGIN
     AND e.idx > greatest(log.trimmed, from_idx - 1)
     AND e.idx <= coalesce(to_idx, 9223372036854775807)
   ORDER BY e.idx LIMIT coalesce(max, 1000);
+  IF NOT FOUND AND fence_internal.has_repack()
+    AND fence_internal.missed_new_file('fence_internal.record', 'fence_internal.entry')
+  THEN
+    RETURN QUERY
+    SELECT * FROM fence_internal.reread_log(invoker, namespace, key, from_idx, to_idx, max);
+  END IF;
+END $$;
+
+CREATE OR REPLACE FUNCTION fence_internal.reread_log(invoker fence_internal.invoker,
+  namespace text, key text,
+  from_idx bigint, to_idx bigint, max bigint)
+RETURNS TABLE(idx bigint, epoch bigint, payload bytea) LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN QUERY
+  SELECT * FROM fence_internal.read_log(invoker, namespace, key, from_idx, to_idx, max);
 END $$;
 
 CREATE OR REPLACE FUNCTION fence.oplog_read(namespace text, key text, from_idx bigint DEFAULT 0,
@@ -4854,6 +4888,19 @@ BEGIN
     AND r.key BETWEEN greatest(first, passed) AND first || repeat(chr(1114111), 256)
     AND r.key <> passed AND r.deleted_at IS NULL
   ORDER BY r.key LIMIT coalesce(max, 1000);
+  IF NOT FOUND AND fence_internal.has_repack()
+    AND fence_internal.missed_new_file('fence_internal.record')
+  THEN
+    RETURN QUERY SELECT * FROM fence_internal.reread_keys(invoker, namespace, prefix, after, max);
+  END IF;
+END $$;
+
+CREATE OR REPLACE FUNCTION fence_internal.reread_keys(invoker fence_internal.invoker,
+  namespace text,
+  prefix text, after text, max bigint)
+RETURNS TABLE(key text) LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN QUERY SELECT * FROM fence_internal.read_keys(invoker, namespace, prefix, after, max);
 END $$;
 
 CREATE OR REPLACE FUNCTION fence.oplog_keys(namespace text, prefix text DEFAULT '',
@@ -7377,6 +7424,7 @@ DECLARE
     'fence_internal.own(fence_internal.claimant, bigint[], bytea[], boolean)',
     'fence.fence_evict(text, text, bigint, text)',
     'fence_internal.caller_owns(regclass)',
+    'fence_internal.missed_new_file(regclass[])',
     'fence_internal.require(boolean, text[], text, text, bigint)',
     'fence_internal.checked(text, integer, text[], text, text)',
     'fence_internal.writer_hash(text)',

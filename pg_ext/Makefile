@@ -75,12 +75,12 @@ built-for:
 # Reading the server's headers is half of the time that a file takes, so that is done once. A
 # test build that compiles only a file or two leaves this variable empty.
 PRECOMPILED_PG = precompiled.h
-precompiled.h.gch: $(HERE)base/server.h $(SELF) built-for
-	echo '#include "pg_ext/base/server.h"' >precompiled.h
+precompiled.h.gch: $(HERE)base/server.h $(HERE)base/compat.h $(SELF) built-for
+	echo '#include "pg_ext/base/compat.h"' >precompiled.h
 	$(COMPILE.cc) -x c++-header precompiled.h -o $@
 
 # The build folder is no place to compile against: only what stands in the sources.
-%.o: %.cc $(HERE)base/server.h $(SELF) built-for | $(PRECOMPILED_PG:%=%.gch)
+%.o: %.cc $(HERE)base/server.h $(HERE)base/compat.h $(SELF) built-for | $(PRECOMPILED_PG:%=%.gch)
 	@mkdir -p $(@D)
 	$(COMPILE.cc) $(PRECOMPILED_PG:%=-include %) $(OUTPUT_OPTION) $<
 

@@ -95,11 +95,19 @@ suites = $(or $(FENCE_TEST_FOLDER),$(addprefix regress/,$(1)),$(EVERY_SUITE))
 # Each part can run alone, in a fresh clone. The hosted workflow runs them side by side.
 GATE := quick tidy asserts asan newest pg18 main
 COMBINATIONS := long-main long-scenes long-newest long-oldest long-asserts long-pg18
-BEYOND_THE_GATE := long-tidy $(COMBINATIONS) long-asan majors mutants races ha platforms threads model fuzz packages
+BEYOND_THE_GATE := long-tidy $(COMBINATIONS) long-asan majors pg19 mutants races ha platforms threads model fuzz packages
 TEST_PARTS := $(GATE) $(BEYOND_THE_GATE) valgrind
 PART :=
 # $(call chosen,DEFAULT): the parts that PART names.
 chosen = $(patsubst combinations,$(COMBINATIONS),$(or $(PART),$(1)))
+
+TEST_TARGETS := $(TEST_PARTS:%=part-%) built all-built lint
+# Huge pages spare the many short processes of the tests most of their page faults.
+$(TEST_TARGETS): export GLIBC_TUNABLES := glibc.malloc.hugetlb=1
+# Warnings are errors only for the compilers that the gate runs on.
+ifeq ($(shell grep -sx VERSION_CODENAME=bookworm /etc/os-release),VERSION_CODENAME=bookworm)
+$(TEST_TARGETS): export FENCE_WERROR := -Werror
+endif
 
 check: part-quick  ## the tests marked quick; 5 min. make lint runs the linters
 
@@ -164,14 +172,15 @@ part-long-oldest: built
 # FENCE_OLD_*: the build and the server from which pg_upgrade starts.
 MAJORS ?= 16 17
 part-pg18 part-long-pg18: override MAJORS := 18
-part-pg18 part-long-pg18 part-majors: built
+part-pg19: override MAJORS := 19
+part-majors part-pg19: REPEATED := pg18 long-pg18
+part-pg18 part-long-pg18 part-majors part-pg19: built
 	@scripts/deps majors $(MAJORS)
 	@export FENCE_OLD_BUILD=$(BUILD) FENCE_OLD_PG_CONFIG='$(PG_CONFIG)'; status=0; \
 	for major in $(MAJORS); do \
 	  export BUILD=$(BUILD)/pg$$major PG_CONFIG=$(abspath $(BUILD))/pg$$major/postgresql/bin/pg_config; \
 	  $(QUIETLY) BUILD=$$BUILD PG_CONFIG=$$PG_CONFIG CORE_OBJ='$(CORE_OBJ)' CXXFLAGS='-O1 -g0' pg sql-edition && \
-	  $(call pytest,pg$$major) -n 4 $(addprefix --part=,$(THIS_PART:majors=pg18 long-pg18)) \
-	    $(call suites) || status=1; \
+	  $(call pytest,pg$$major) -n 4 $(addprefix --part=,$(THIS_PART) $(REPEATED)) $(call suites) || status=1; \
 	done; exit $$status
 
 # The extension has UBSan here. A server that was not built for AddressSanitizer does not start under it.

@@ -27,8 +27,8 @@ jobs:
           ${{ fromJSON(format('["quick tidy asan", "main", "newest asserts pg18"{0}]',
           (github.event_name == 'schedule' || startsWith(github.ref, 'refs/tags/v')) &&
           ', "long-tidy", "long-main", "long-scenes", "long-newest long-oldest", "long-asserts",
-          "long-pg18", "long-asan", "majors", "mutants", "ha", "platforms", "threads", "model",
-          "races", "fuzz", "packages"' || '')) }}
+          "long-pg18", "long-asan", "majors", "pg19", "mutants", "ha", "platforms", "threads",
+          "model", "races", "fuzz", "packages"' || '')) }}
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     container:

@@ -14,7 +14,7 @@ from report import Report
 from variants import CLAIM, OWNER, PAIR, batches, in_block
 from work import NAMESPACE, WRITER, Work, key_of
 
-RELEASE = "0.6.0"
+RELEASE = "0.7.0"
 # These calls are so long that few repeats give a steady count.
 REPEATS = 10
 KEYS = json.dumps([key_of(0)])
@@ -51,6 +51,7 @@ CASES = {
     "evict": ("fence_evict", call(f"fence_evict({OWNER})")),
     "put": ("fenced_put", call(f"fenced_put({OWNER}, 'name', int8send({{idx}}))")),
     "read": ("oplog_read of one entry", call("oplog_read({namespace}, {key}, 0, NULL, 1)")),
+    "read_none": ("oplog_read that finds nothing", call("oplog_read({namespace}, {key}, 1000000)")),
     "keys": ("oplog_keys of one key", call("oplog_keys({namespace}, '', NULL, 1)")),
     "members": ("fence_candidates of four members",
                 call("fence_candidates WHERE namespace = 'fleet'")),

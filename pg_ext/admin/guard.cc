@@ -66,7 +66,7 @@ FENCE_FUNCTION(fence_pg_guard) {
   const TriggerData* trigger = own_trigger(fcinfo);
   if (IsLogicalWorker() && !is_move(trigger)) {
     if (!admit_replicated(trigger)) {
-      PG_RETURN_POINTER(nullptr);
+      return compat::null_pointer;
     }
   } else if (layer(Layer::guard) && !is_restore(trigger) && !is_move(trigger)) {
     raise_error(direct_write);
@@ -77,7 +77,7 @@ FENCE_FUNCTION(fence_pg_guard) {
       table == relations().policy.table || table == relations().protected_setting.table) {
     CacheInvalidateRelcache(trigger->tg_relation);  // sessions take notice
   }
-  return TRIGGER_FIRED_FOR_ROW(trigger->tg_event) ? row_of(trigger) : PointerGetDatum(nullptr);
+  return TRIGGER_FIRED_FOR_ROW(trigger->tg_event) ? row_of(trigger) : compat::null_pointer;
 }
 
 // The table of who may do what: sessions take notice of what its owner adds and removes.
@@ -89,7 +89,7 @@ FENCE_FUNCTION(fence_pg_guard_access) {
     raise_error(direct_write);
   }
   CacheInvalidateRelcache(trigger->tg_relation);
-  return TRIGGER_FIRED_FOR_ROW(trigger->tg_event) ? row_of(trigger) : PointerGetDatum(nullptr);
+  return TRIGGER_FIRED_FOR_ROW(trigger->tg_event) ? row_of(trigger) : compat::null_pointer;
 }
 
 }  // namespace fence

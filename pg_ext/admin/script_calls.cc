@@ -27,7 +27,7 @@ const Reason no_role = {Code::out_of_range, "role is NULL", "pass the name of a 
 // has committed, and a revoke would then leave it in place.
 void check_snapshot_is_new(Relation table) {
   TupleTableSlot* row = table_slot_create(table, nullptr);
-  TableScanDesc scan = table_beginscan(table, SnapshotAny, 0, nullptr);
+  TableScanDesc scan = compat::begin_table_scan(table, SnapshotAny);
   while (table_scan_getnextslot(scan, ForwardScanDirection, row)) {
     if (table_tuple_satisfies_snapshot(table, row, SnapshotSelf) !=
         table_tuple_satisfies_snapshot(table, row, GetActiveSnapshot())) {
@@ -105,11 +105,11 @@ FENCE_FUNCTION(fence_pg_plan_key_call) {
     fill_merged_subqueries(reinterpret_cast<const SupportRequestCost*>(request)->root);
   }
   if (!IsA(request, SupportRequestSimplify)) {
-    PG_RETURN_POINTER(nullptr);
+    return compat::null_pointer;
   }
   const auto* key = static_cast<Const*>(lsecond(request->fcall->args));
   if (!IsA(key, Const) || !key->constisnull || relations().record.spread != Spread::nodes) {
-    PG_RETURN_POINTER(nullptr);
+    return compat::null_pointer;
   }
   auto* call = static_cast<FuncExpr*>(copyObjectImpl(request->fcall));
   lsecond(call->args) = makeConst(TEXTOID, -1, key->constcollid, -1, text_datum(""), false, false);

@@ -1,4 +1,4 @@
-// What differs between the majors that Fence is built for (15 to 18).
+// What differs between the majors that Fence is built for (15 to 19).
 #ifndef FENCE_PG_EXT_COMPAT_H
 #define FENCE_PG_EXT_COMPAT_H
 
@@ -16,9 +16,11 @@ extern "C" {
 #include "nodes/nodeFuncs.h"
 #include "nodes/pathnodes.h"
 #include "optimizer/pathnode.h"
+#include "storage/bufmgr.h"
 #include "storage/procarray.h"
 #include "utils/acl.h"
 #include "utils/backend_status.h"
+#include "utils/syscache.h"
 #include "utils/timestamp.h"
 #if PG_VERSION_NUM < 170000
 #include "storage/backendid.h"
@@ -29,6 +31,15 @@ extern "C" {
 }
 
 namespace fence::compat {
+
+#if PG_VERSION_NUM >= 190000
+using CacheId = SysCacheIdentifier;
+#else
+using CacheId = int;
+#endif
+
+// From 19 on, PointerGetDatum is a macro that does not accept nullptr.
+constexpr Datum null_pointer = 0;
 
 // From 18 on a NOT NULL constraint can be NOT VALID, and older rows may then hold NULL.
 inline bool is_never_null(Relation table, AttrNumber attribute) {
@@ -146,10 +157,53 @@ inline void enable_trigger_always(Relation table, const char* name, LOCKMODE loc
 }
 
 inline IndexScanDesc begin_index_scan(Relation table, Relation index, Snapshot snapshot, int keys) {
-#if PG_VERSION_NUM >= 180000
+#if PG_VERSION_NUM >= 190000
+  return index_beginscan(table, index, snapshot, nullptr, keys, 0, SO_NONE);
+#elif PG_VERSION_NUM >= 180000
   return index_beginscan(table, index, snapshot, nullptr, keys, 0);
 #else
   return index_beginscan(table, index, snapshot, keys, 0);
+#endif
+}
+
+inline TableScanDesc begin_table_scan(Relation table, Snapshot snapshot) {
+#if PG_VERSION_NUM >= 190000
+  return table_beginscan(table, snapshot, 0, nullptr, SO_NONE);
+#else
+  return table_beginscan(table, snapshot, 0, nullptr);
+#endif
+}
+
+// Finds and locks the row that has the same key. From 19 on, a flag would compare all columns.
+inline bool lock_row_with_key(Relation table, Oid key, TupleTableSlot* row, TupleTableSlot* found) {
+#if PG_VERSION_NUM >= 190000
+  return RelationFindReplTupleByIndex(table, key, false, LockTupleExclusive, row, found);
+#else
+  return RelationFindReplTupleByIndex(table, key, LockTupleExclusive, row, found);
+#endif
+}
+
+// From 19 on, pruning may pin a page of the visibility map, which its caller must release.
+inline void prune_page(Relation table, Buffer page) {
+#if PG_VERSION_NUM >= 190000
+  Buffer map = InvalidBuffer;
+  heap_page_prune_opt(table, page, &map, false);
+  if (BufferIsValid(map)) {
+    ReleaseBuffer(map);
+  }
+#else
+  heap_page_prune_opt(table, page);
+#endif
+}
+
+inline TM_Result delete_tuple(Relation table, ItemPointer row, bool wait) {
+  TM_FailureData failure;
+#if PG_VERSION_NUM >= 190000
+  return table_tuple_delete(table, row, GetCurrentCommandId(true), 0, SnapshotSelf, InvalidSnapshot,
+                            wait, &failure);
+#else
+  return table_tuple_delete(table, row, GetCurrentCommandId(true), SnapshotSelf, InvalidSnapshot,
+                            wait, &failure, false);
 #endif
 }
 
@@ -183,6 +237,17 @@ constexpr IndexUpdate no_index_update = TU_None;
 using IndexUpdate = bool;
 constexpr IndexUpdate no_index_update = false;
 #endif
+
+inline TM_Result update_tuple(Relation table, ItemPointer row, TupleTableSlot* version,
+                              IndexUpdate* indexes) {
+  TM_FailureData failure;
+  LockTupleMode lock = LockTupleNoKeyExclusive;
+  return table_tuple_update(table, row, version, GetCurrentCommandId(true),
+#if PG_VERSION_NUM >= 190000
+                            0,
+#endif
+                            SnapshotSelf, InvalidSnapshot, true, &failure, &lock, indexes);
+}
 
 inline bool needs_entry(const IndexInfo& index, IndexUpdate which) {
 #if PG_VERSION_NUM >= 160000

@@ -13,8 +13,8 @@ extern "C" {
 #include "postgres.h"
 // clang-format on
 
-#if (PG_VERSION_NUM < 150000 || PG_VERSION_NUM >= 190000) && !defined(FENCE_UNTESTED_MAJOR)
-#error Fence is tested on PostgreSQL 15 to 18 only. To build it for another major anyway, \
+#if (PG_VERSION_NUM < 150000 || PG_VERSION_NUM >= 200000) && !defined(FENCE_UNTESTED_MAJOR)
+#error Fence is tested on PostgreSQL 15 to 19 only. To build it for another major anyway, \
 read "Beyond the usual interfaces" in pg_ext/README.md, \
 then run make with EXTRA_CXXFLAGS=-DFENCE_UNTESTED_MAJOR
 #endif

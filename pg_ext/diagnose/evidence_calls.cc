@@ -9,6 +9,7 @@
 extern "C" {
 #include "funcapi.h"
 #include "nodes/execnodes.h"
+#include "utils/tuplestore.h"
 }
 
 namespace fence {

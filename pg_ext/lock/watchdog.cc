@@ -160,8 +160,8 @@ void restart_after_errors() {
   }
 }
 
-// With log_lock_waits, a lock wait logs that it is still waiting whenever a signal wakes it, and so
-// at each tick. Only the line that it would log without the timer is kept.
+// Before 19, log_lock_waits logs that a lock wait is still waiting whenever a signal wakes it, and
+// so at each tick. Only the line that it would log without the timer is kept.
 void drop_repeated_wait_line(ErrorData* line) {
   static TimestampTz logged_wait = 0;
   constexpr std::string_view still_waiting = "process %d still waiting for ";
@@ -205,8 +205,10 @@ template <typename Change>
 void with_timer_off(Change change) {
   if (timer == MAX_TIMEOUTS) {
     timer = RegisterTimeout(USER_TIMEOUT, on_tick);
-    next_log_hook = emit_log_hook;
-    emit_log_hook = drop_repeated_wait_line;
+    if (PG_VERSION_NUM < 190000) {  // 19 logs only one line, which may come early and must be kept
+      next_log_hook = emit_log_hook;
+      emit_log_hook = drop_repeated_wait_line;
+    }
     on_proc_exit([](int, Datum) { forget_ended_owners(); }, 0);
   }
   disable_timeout(timer, false);

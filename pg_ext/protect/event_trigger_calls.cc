@@ -84,7 +84,7 @@ FENCE_FUNCTION(fence_pg_has_rows) {
   }
   FreshSnapshot snapshot;
   TupleTableSlot* row = table_slot_create(table, nullptr);
-  TableScanDesc scan = table_beginscan(table, snapshot.get(), 0, nullptr);
+  TableScanDesc scan = compat::begin_table_scan(table, snapshot.get());
   const bool found = table_scan_getnextslot(scan, ForwardScanDirection, row);
   table_endscan(scan);
   ExecDropSingleTupleTableSlot(row);

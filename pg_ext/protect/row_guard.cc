@@ -340,13 +340,13 @@ FENCE_FUNCTION(fence_pg_check_row) {
   }
   check_not_doomed();
   if (is_mirroring() || is_restore_before_registry(trigger)) {
-    PG_RETURN_POINTER(nullptr);
+    return compat::null_pointer;
   }
   const ProtectedTable* table = protection_of(fcinfo, trigger);
   if (!is_applied(*table) && !is_restore(trigger, *table)) {
     check_row(trigger, *table);
   }
-  PG_RETURN_POINTER(nullptr);
+  return compat::null_pointer;
 }
 
 // BEFORE TRUNCATE.
@@ -356,7 +356,7 @@ FENCE_FUNCTION(fence_pg_refuse_truncate) {
     raise_error(not_this_way);
   }
   if (is_mirroring()) {
-    PG_RETURN_POINTER(nullptr);
+    return compat::null_pointer;
   }
   const ProtectedTable* table = protection_of(fcinfo, trigger);
   // A replicated TRUNCATE passes like any applied change. Refusing it would stop the subscription.
@@ -365,7 +365,7 @@ FENCE_FUNCTION(fence_pg_refuse_truncate) {
     note_refusal(about({table->ns(), {}}, reasons::no_truncate));
     raise_for(trigger->tg_relation, about({}, reasons::no_truncate));
   }
-  PG_RETURN_POINTER(nullptr);
+  return compat::null_pointer;
 }
 
 }  // namespace fence

@@ -29,7 +29,7 @@ constexpr std::string_view every_namespace;
 bool may_in_bound(std::string_view space, bool (*may)(std::string_view ns)) {
   Relation table = open_table(relations().ns, AccessShareLock);
   TupleTableSlot* row = table_slot_create(table, nullptr);
-  TableScanDesc scan = table_beginscan(table, SnapshotSelf, 0, nullptr);
+  TableScanDesc scan = compat::begin_table_scan(table, SnapshotSelf);
   bool found = false;
   while (!found && table_scan_getnextslot(scan, ForwardScanDirection, row)) {
     found = !is_null_at(row, column_shard_space) && bytes_at(row, column_shard_space) == space &&

@@ -106,7 +106,7 @@ void write_life(const StoredLife& stored) {
 int64_t raise_incarnation(int64_t least, bool* first) {
   Relation table = open_table(relations().incarnation, RowExclusiveLock);
   TupleTableSlot* row = table_slot_create(table, nullptr);
-  TableScanDesc scan = table_beginscan(table, SnapshotSelf, 0, nullptr);
+  TableScanDesc scan = compat::begin_table_scan(table, SnapshotSelf);
   int64_t before = 0;
   ItemPointerData place{};
   while (table_scan_getnextslot(scan, ForwardScanDirection, row)) {

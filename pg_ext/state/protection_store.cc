@@ -203,7 +203,7 @@ List* list_dropped_namesakes(Oid table) {
   List* found = NIL;
   Relation registry = open_table(relations().protected_table, AccessShareLock);
   TupleTableSlot* row = table_slot_create(registry, nullptr);
-  TableScanDesc scan = table_beginscan(registry, SnapshotSelf, 0, nullptr);
+  TableScanDesc scan = compat::begin_table_scan(registry, SnapshotSelf);
   while (table_scan_getnextslot(scan, ForwardScanDirection, row)) {
     slot_getallattrs(row);
     const Oid other = DatumGetObjectId(row->tts_values[column_relation]);
@@ -220,7 +220,7 @@ List* list_dropped_namesakes(Oid table) {
 void adopt_protections() {
   Relation registry = open_table(relations().protected_table, RowExclusiveLock);
   TupleTableSlot* row = table_slot_create(registry, nullptr);
-  TableScanDesc scan = table_beginscan(registry, SnapshotSelf, 0, nullptr);
+  TableScanDesc scan = compat::begin_table_scan(registry, SnapshotSelf);
   while (table_scan_getnextslot(scan, ForwardScanDirection, row)) {
     slot_getallattrs(row);
     if (is_restored(row)) {  // no more, once it is stored
@@ -239,7 +239,7 @@ bool has_table_in_space(std::string_view ns) {
   bool found = false;
   Relation registry = open_table(relations().protected_table, AccessShareLock);
   TupleTableSlot* row = table_slot_create(registry, nullptr);
-  TableScanDesc scan = table_beginscan(registry, SnapshotSelf, 0, nullptr);
+  TableScanDesc scan = compat::begin_table_scan(registry, SnapshotSelf);
   while (!found && table_scan_getnextslot(scan, ForwardScanDirection, row)) {
     found = bytes_at(row, column_namespace) == ns &&
             bytes_at(row, column_authority) != authority_name(Authority::epoch);
@@ -254,7 +254,7 @@ List* list_protected() {
   List* found = NIL;
   Relation registry = open_table(relations().protected_table, AccessShareLock);
   TupleTableSlot* row = table_slot_create(registry, nullptr);
-  TableScanDesc scan = table_beginscan(registry, SnapshotSelf, 0, nullptr);
+  TableScanDesc scan = compat::begin_table_scan(registry, SnapshotSelf);
   while (table_scan_getnextslot(scan, ForwardScanDirection, row)) {
     bool is_null = false;
     found = lappend_oid(found, DatumGetObjectId(slot_getattr(row, column_relation + 1, &is_null)));

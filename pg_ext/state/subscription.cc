@@ -96,9 +96,8 @@ bool find_same_key(const OwnTable& own, Relation table, TupleTableSlot* row, Tup
         own, [](IndexScan*) {}, [&](TupleTableSlot* found) { old->tts_tid = found->tts_tid; });
   }
   slot_getallattrs(row);
-  return &own == &relations().access
-             ? find_same_grant(row, old)
-             : RelationFindReplTupleByIndex(table, own.key, LockTupleExclusive, row, old);
+  return &own == &relations().access ? find_same_grant(row, old)
+                                     : compat::lock_row_with_key(table, own.key, row, old);
 }
 
 // A subscriber whose schema was made by the application's migrations has set-up rows of its own.

@@ -96,7 +96,7 @@ Term access_term(int64_t generation, TermAccess access) {
   term.site.server = this_server();
   Relation table = open_table(relations().term, AccessShareLock);
   TupleTableSlot* row = table_slot_create(table, nullptr);
-  TableScanDesc scan = table_beginscan(table, SnapshotSelf, 0, nullptr);
+  TableScanDesc scan = compat::begin_table_scan(table, SnapshotSelf);
   if (table_scan_getnextslot(scan, ForwardScanDirection, row)) {
     term = access_row(table, row->tts_tid, term.site, access);
   }

@@ -73,7 +73,7 @@ void on_relation_change(Datum, Oid relation) {
   }
 }
 
-void on_catalog_change(Datum, int, uint32) { ++changes; }
+void on_catalog_change(Datum, compat::CacheId, uint32) { ++changes; }
 
 // An index that is missing is a fault of the table, and found where that is opened.
 OwnTable find(const TableShape& shape, Oid schema) {

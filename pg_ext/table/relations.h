@@ -5,8 +5,8 @@
 #include <string_view>
 
 #include "core/base/layer.h"
+#include "pg_ext/base/compat.h"
 #include "pg_ext/base/record_name.h"
-#include "pg_ext/base/server.h"
 #include "pg_ext/table/table_shape.h"
 
 extern "C" {
@@ -216,7 +216,7 @@ template <typename Take>
 void for_each_row(const OwnTable& own, Take take) {
   Relation table = open_table(own, AccessShareLock);
   TupleTableSlot* row = table_slot_create(table, nullptr);
-  TableScanDesc scan = table_beginscan(table, SnapshotSelf, 0, nullptr);
+  TableScanDesc scan = compat::begin_table_scan(table, SnapshotSelf);
   while (table_scan_getnextslot(scan, ForwardScanDirection, row)) {
     take(row);
   }

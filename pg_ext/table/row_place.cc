@@ -64,7 +64,7 @@ bool fetch_successor(Relation table, ItemPointer place, TupleTableSlot* row) {
 // that on their way; who knows the place does not come by.
 void make_room(Relation table, BlockNumber page) {
   const Buffer buffer = ReadBuffer(table, page);
-  heap_page_prune_opt(table, buffer);
+  compat::prune_page(table, buffer);
   ReleaseBuffer(buffer);
 }
 

@@ -72,12 +72,8 @@ void queue_triggers(EState* state, ResultRelInfo* target, ItemPointer before, It
 }
 
 TM_Result delete_row(Relation table, ItemPointerData row, bool wait) {
-  TM_FailureData failure;
   TM_Result result = TM_Ok;
-  with_snapshot([&] {
-    result = table_tuple_delete(table, &row, GetCurrentCommandId(true), SnapshotSelf,
-                                InvalidSnapshot, wait, &failure, false);
-  });
+  with_snapshot([&] { result = compat::delete_tuple(table, &row, wait); });
   return result;
 }
 
@@ -155,14 +151,11 @@ bool replace_row(Relation table, const ItemPointerData& row, Datum* values, bool
   std::memcpy(slot->tts_values, values, columns * sizeof *values);
   std::memcpy(slot->tts_isnull, nulls, columns * sizeof *nulls);
   ExecStoreVirtualTuple(slot);
-  TM_FailureData failure;
   ItemPointerData tid = row;
-  LockTupleMode lock = LockTupleNoKeyExclusive;
   compat::IndexUpdate indexes{};
   TM_Result result = TM_Ok;
   with_snapshot([&] {
-    result = table_tuple_update(table, &tid, slot, GetCurrentCommandId(true), SnapshotSelf,
-                                InvalidSnapshot, true, &failure, &lock, &indexes);
+    result = compat::update_tuple(table, &tid, slot, &indexes);
     if (result == TM_Ok && indexes != compat::no_index_update) {
       add_index_entries(table, slot, indexes);
     }

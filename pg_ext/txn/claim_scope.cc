@@ -32,9 +32,12 @@ const Reason too_many_keys = {Code::capacity,
 
 LOCKTAG own_opener_tag(uint64_t hash) { return opener_tag(hash, compat::own_transaction()); }
 
-// An open claim takes four entries of the shared lock table. The table has spare capacity beyond
-// its nominal size, which is left to the other sessions.
-int64_t most_locked_keys() { return int64_t{max_locks_per_xact} * MaxBackends / 4; }
+// An open claim takes four entries of the shared lock table. Before 19, the table has spare
+// capacity beyond its nominal size, which is left to the other sessions. From 19 on it has none, so
+// they keep half of it.
+int64_t most_locked_keys() {
+  return int64_t{max_locks_per_xact} * MaxBackends / (PG_VERSION_NUM >= 190000 ? 8 : 4);
+}
 
 bool has_room_for(int keys) {
   return int64_t{transaction_state.locked_keys} + keys <= most_locked_keys();

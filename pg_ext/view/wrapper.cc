@@ -10,6 +10,7 @@
 #include "pg_ext/view/scan.h"
 
 extern "C" {
+#include "executor/instrument.h"
 #include "optimizer/clauses.h"
 #include "optimizer/optimizer.h"
 #include "utils/builtins.h"

@@ -17,19 +17,21 @@ SUPERSEDED = {"ZF001", "ZF002", "ZF007", "ZF008"}
 
 
 class Traffic:
-    """Three writers that take the logs from each other, and one holder of a record lock. A writer
-    learns that it was superseded only by being refused."""
+    """Three writers that take the logs from each other, and the others: "hold" takes a record lock,
+    which needs the extension, and "read" reads the logs. A writer learns that it was superseded
+    only by being refused."""
 
-    def __init__(self, dsn, folder):
-        self.dsn, self.folder = dsn, folder
+    def __init__(self, dsn, folder, others=("hold",)):
+        self.dsn, self.folder, self.others = dsn, folder, others
         self.epochs = itertools.count(1)
         self.done = Counter()
         self.errors = []  # all but the refusals of superseded owners
         self.claimed, self.trimmed = [], []  # acknowledged: (log, epoch), (log, idx)
         self.archive = set()  # what was read before it was trimmed
         self.stop = threading.Event()
-        self.threads = [threading.Thread(target=self.work, args=(f"p{n}", step))
-                        for n, step in enumerate([self.write] * 3 + [self.hold])]
+        self.ends = {}  # of each log, an idx that has been acknowledged
+        self.threads = [threading.Thread(target=self.work, args=(f"p{n}", getattr(self, step)))
+                        for n, step in enumerate(["write"] * 3 + [*others])]
 
     def __enter__(self):
         for thread in self.threads:
@@ -44,8 +46,8 @@ class Traffic:
     def advance(self):
         """Returns when each kind of call has been made several more times."""
         before = self.done.copy()
-        wait_until(lambda: all(self.done[kind] > before[kind] + 3
-                               for kind in ("append", "claim", "trim", "refused", "section")), 60)
+        kinds = "append", "claim", "trim", "refused", *self.others
+        wait_until(lambda: all(self.done[kind] > before[kind] + 3 for kind in kinds), 60)
 
     def work(self, name, step):
         me, beliefs, db = str(uuid.uuid4()), {}, None
@@ -91,6 +93,7 @@ class Traffic:
             raise
         for payload, place in zip(payloads, places):
             note("ack", payload, place)
+        self.ends[log] = places[-1]
         self.done["append"] += 1
         if random.random() < 0.05 and idx > 40:
             self.archive.update(entry for entry in read_log(db, log) if entry.idx <= idx - 40)
@@ -110,15 +113,25 @@ class Traffic:
                               " FROM sections RETURNING idx", (token, payload)).fetchone()
         note("ack", payload, idx)
         db.execute("SELECT delegation_release('locks', 'L', %s, %s)", (me, token))
-        self.done["section"] += 1
+        self.done["hold"] += 1
+
+    def read(self, db, *_):
+        for log, end in list(self.ends.items()):
+            places = [entry.idx for entry in read_log(db, log)] or [0]
+            keys = [key for key, in db.execute("SELECT * FROM oplog_keys('n')")]
+            if places != list(range(places[0], max(end, places[-1]) + 1)) or log not in keys:
+                self.errors.append(f"wrong read of {log}, which reaches {end}: {places}, {keys}")
+        self.done["read"] += 1
 
     def violations(self):
         """After the end: what the history checker finds, and claims or trims that were undone."""
         with psycopg.connect(self.dsn, options="-c search_path=public,fence") as db:
             stored = [entry for log in LOGS for entry in read_log(db, log)]
-            sections = [Entry("lock/L", *row) for row in db.execute("TABLE sections")]
             epochs = dict(db.execute("SELECT key, epoch FROM oplog_metadata"))
-            broken = db.execute("SELECT * FROM fence_verify() WHERE severity = 'error'").fetchall()
+            sections, broken = [], []
+            if "hold" in self.others:
+                sections = [Entry("lock/L", *row) for row in db.execute("TABLE sections")]
+                broken = list(db.execute("SELECT * FROM fence_verify() WHERE severity = 'error'"))
         first = {log: min(entry.idx for entry in stored if entry.log == log) for log in LOGS}
         return [*Histories(self.folder).check(lambda: [*self.archive.union(stored), *sections]),
                 *(("claim undone", log, n) for log, n in self.claimed if epochs[log] < n),

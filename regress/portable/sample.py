@@ -24,6 +24,12 @@ FINDINGS = f"""fence_doctor() WHERE object <> 'setting fsync'
     AND NOT (severity = 'info' AND problem ~ '^has privileges on')"""
 
 
+def old_strings(server):
+    """The setting under which a backslash escapes in every string. 19 refuses it."""
+    is_allowed = int(server.sql("SHOW server_version_num")) < 190000
+    return f"standard_conforming_strings={'off' if is_allowed else 'on'}"
+
+
 class Database:
     """port: of a replica of the server."""
 

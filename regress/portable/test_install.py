@@ -8,7 +8,7 @@ import release
 from commands import make_variable
 from copies import outcome
 from portable.sample import (AUDITOR, RELEASES, SUPERUSER, Database, acquire, append, assert_fenced,
-                             claim, fence_objects, new_database, writers_at_work)
+                             claim, fence_objects, new_database, old_strings, writers_at_work)
 from release import A, B
 from scene import Background, wait_until
 from sql_edition import APP, GRANTS, INSTALLER, SqlServer
@@ -281,7 +281,7 @@ def test_the_installers_session_and_default_privileges_leave_no_trace(empty, sql
         CREATE FUNCTION format(pg_catalog.text, VARIADIC pg_catalog.text[]) RETURNS int
           RETURN 1 / 0;
         CREATE TABLE pg_proc()""")
-    settings = ("search_path=public,pg_catalog", "standard_conforming_strings=off",
+    settings = ("search_path=public,pg_catalog", old_strings(empty.server),
                 "backslash_quote=off", "array_nulls=off", "transform_null_equals=on",
                 "quote_all_identifiers=on", "bytea_output=escape", "DateStyle=German",
                 "IntervalStyle=sql_standard", "default_transaction_isolation=serializable")

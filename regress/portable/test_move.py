@@ -5,7 +5,7 @@ import pytest
 import release
 from copies import outcome
 from portable.sample import (AUDITOR, RELEASES, SUPERUSER, Database, acquire, append, assert_fenced,
-                             claim, new_database, writers_at_work)
+                             claim, new_database, old_strings, writers_at_work)
 from release import A, B
 from replica import Replica
 from scene import Background, wait_until
@@ -129,7 +129,7 @@ def test_what_was_changed_after_the_setup_is_kept(old):
         REVOKE SELECT ON fenced_values FROM auditor;
         GRANT SELECT ON fence_grants TO auditor""")
     assert "ERROR" not in attempt(old, PGOPTIONS="-c fence.entry_partitions=3"
-                                                 " -c standard_conforming_strings=off"
+                                                 f" -c {old_strings(old.server)}"
                                                  " -c quote_all_identifiers=on")
     assert_moved(old)
     assert old.rows(APP, "SELECT relation::text, key_columns FROM fence_protected ORDER BY 1") == [

@@ -62,8 +62,9 @@ JOIN fence_internal.lease AS l USING (namespace, key, epoch),
     greatest(l.renewed_at, CASE WHEN t.term <= h.at THEN t.term END), h.at) AS e
 WHERE h.released;
 
+-- It is VOLATILE for the same reason as setting_ms.
 -- [no search_path]
-CREATE FUNCTION fence_internal.history_rows() RETURNS bigint STABLE LANGUAGE plpgsql AS $$
+CREATE FUNCTION fence_internal.history_rows() RETURNS bigint LANGUAGE plpgsql AS $$
 BEGIN
   RETURN (SELECT s.value FROM fence_internal.setting_value AS s WHERE s.name = 'history_rows');
 END $$;

@@ -209,7 +209,7 @@ BEGIN
       UNION SELECT unnest(pg_blocking_pids(b.pid)) FROM blocker AS b) TABLE blocker);
 END $$;
 
-CREATE FUNCTION fence_internal.lock_wait_ms() RETURNS bigint STABLE LANGUAGE sql
+CREATE FUNCTION fence_internal.lock_wait_ms() RETURNS bigint LANGUAGE sql
 RETURN least(fence_internal.setting_ms('commit_wait'),
   nullif(extract(epoch FROM current_setting('lock_timeout')::interval) * 1000, 0));
 

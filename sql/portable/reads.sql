@@ -1,4 +1,22 @@
 -- oplog_read and oplog_keys. Each is a wrapper and a body, as callers.sql describes.
+--
+-- They are STABLE, so their snapshot is older than their table locks. REPACK (CONCURRENTLY) gives a
+-- table a new file whose rows no older snapshot sees. So an empty result is read again if that has
+-- happened, through a VOLATILE function, which takes a new snapshot.
+
+-- No plan outlives the server, so this is IMMUTABLE, and before 19 the planner removes the check.
+CREATE FUNCTION fence_internal.has_repack() RETURNS boolean IMMUTABLE LANGUAGE sql
+RETURN current_setting('server_version_num')::integer >= 190000;
+
+-- Whether a table's file is not the one that the snapshot sees, and a new snapshot is possible.
+-- [no search_path]
+CREATE FUNCTION fence_internal.missed_new_file(VARIADIC tables regclass[])
+RETURNS boolean STABLE LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN fence_internal.reads_latest() AND EXISTS (
+    SELECT FROM pg_class AS c
+    WHERE c.oid = ANY (tables) AND c.relfilenode <> pg_relation_filenode(c.oid));
+END $$;
 
 -- [PUBLIC may execute] It checks what its released function does.
 CREATE FUNCTION fence_internal.read_log(invoker fence_internal.invoker, namespace text, key text,
@@ -21,6 +39,20 @@ BEGIN
     AND e.idx > greatest(log.trimmed, from_idx - 1)
     AND e.idx <= coalesce(to_idx, 9223372036854775807)
   ORDER BY e.idx LIMIT coalesce(max, 1000);
+  IF NOT FOUND AND fence_internal.has_repack()
+    AND fence_internal.missed_new_file('fence_internal.record', 'fence_internal.entry')
+  THEN
+    RETURN QUERY
+    SELECT * FROM fence_internal.reread_log(invoker, namespace, key, from_idx, to_idx, max);
+  END IF;
+END $$;
+
+CREATE FUNCTION fence_internal.reread_log(invoker fence_internal.invoker, namespace text, key text,
+  from_idx bigint, to_idx bigint, max bigint)
+RETURNS TABLE(idx bigint, epoch bigint, payload bytea) LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN QUERY
+  SELECT * FROM fence_internal.read_log(invoker, namespace, key, from_idx, to_idx, max);
 END $$;
 
 CREATE FUNCTION fence.oplog_read(namespace text, key text, from_idx bigint DEFAULT 0,
@@ -54,6 +86,18 @@ BEGIN
     AND r.key BETWEEN greatest(first, passed) AND first || repeat(chr(1114111), 256)
     AND r.key <> passed AND r.deleted_at IS NULL
   ORDER BY r.key LIMIT coalesce(max, 1000);
+  IF NOT FOUND AND fence_internal.has_repack()
+    AND fence_internal.missed_new_file('fence_internal.record')
+  THEN
+    RETURN QUERY SELECT * FROM fence_internal.reread_keys(invoker, namespace, prefix, after, max);
+  END IF;
+END $$;
+
+CREATE FUNCTION fence_internal.reread_keys(invoker fence_internal.invoker, namespace text,
+  prefix text, after text, max bigint)
+RETURNS TABLE(key text) LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN QUERY SELECT * FROM fence_internal.read_keys(invoker, namespace, prefix, after, max);
 END $$;
 
 CREATE FUNCTION fence.oplog_keys(namespace text, prefix text DEFAULT '', after text DEFAULT NULL,

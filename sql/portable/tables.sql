@@ -157,7 +157,8 @@ SELECT d.name,
   d.lowest, d.highest
 FROM (VALUES (@evict_after), (@commit_wait), (@failover_wait), (@history_rows)) AS d(
   name, fallback, lowest, highest);
-CREATE FUNCTION fence_internal.setting_ms(name text) RETURNS bigint STABLE LANGUAGE plpgsql AS $$
+-- It is VOLATILE so that its snapshot follows its table lock; see reads.sql.
+CREATE FUNCTION fence_internal.setting_ms(name text) RETURNS bigint LANGUAGE plpgsql AS $$
 BEGIN
   RETURN (SELECT s.value FROM fence_internal.setting_value AS s WHERE s.name = setting_ms.name);
 END $$;

@@ -5,7 +5,9 @@ import pytest
 pytestmark = pytest.mark.parametrize("edition", doctor.BOTH, indirect=True, scope="module")
 
 UNUSUAL = """SET quote_all_identifiers = on; SET search_path = shop, fence_internal, fence;
-    SET standard_conforming_strings = off; SET backslash_quote = off; SET bytea_output = escape;
+    SELECT set_config('standard_conforming_strings', 'off', false)
+    WHERE current_setting('server_version_num')::int < 190000;
+    SET backslash_quote = off; SET bytea_output = escape;
     SET array_nulls = off; SET transform_null_equals = on"""
 LISTS = r"""ALTER TABLE shop.orders ADD "NULL" int, ADD "a\'b" int;
     SELECT fence.fence_protect_columns('shop.orders', $$["NULL", "a\\'b"]$$)"""
