@@ -7,8 +7,7 @@ FROM $BASE AS build
 RUN apt-get update && apt-get install -y --no-install-recommends \
     g++ make libkrb5-dev "postgresql-server-dev-$PG_MAJOR"
 COPY . /src
-# The compiler of a later Debian may have new warnings.
-RUN make -s -C /src -j"$(nproc)" install-pg DESTDIR=/out EXTRA_CXXFLAGS=-Wno-error \
+RUN make -s -C /src -j"$(nproc)" install-pg DESTDIR=/out \
     PG_CONFIG="/usr/lib/postgresql/$PG_MAJOR/bin/pg_config"
 
 FROM $BASE

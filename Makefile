@@ -12,8 +12,9 @@ BUILD := build
 WITHOUT :=
 FAILPOINTS :=
 
-# Debian's own Python: another one on PATH may lack sqlite3's extension loading.
-PYTHON := /usr/bin/python3
+# With apt, the system's own Python, for which scripts/deps installs packages. Another one on PATH
+# may lack sqlite3's extension loading, and so does Apple's.
+PYTHON := $(if $(shell command -v apt-get),/usr/bin/python3,python3)
 JOBS := $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
 comma := ,
 # $(call under,FOLDERS,PATTERN): the files of that name at any depth.
@@ -76,7 +77,7 @@ STATIC_OBJ := $(EXT:%.cc=$(BUILD)/obj/static/%.o)
 .DEFAULT_GOAL := all
 
 all: sqlite  ## build the extensions and the client, if their headers are found
-	+@[ -z '$(HAVE_PGXS)' ] || $(MAKE) --no-print-directory pg
+	+@[ -z '$(HAVE_PG_HEADERS)' ] || $(MAKE) --no-print-directory pg
 	+@[ -z '$(HAVE_CLIENT_LIBS)' ] || $(MAKE) --no-print-directory client-built
 
 help:
@@ -156,19 +157,19 @@ install: sqlite  ## install under PREFIX=/usr and into PG_CONFIG's server
 	install -d $(DESTDIR)$(LIBDIR) $(DESTDIR)$(INCLUDEDIR)
 	install -m 644 $(BUILD)/sqlite/fence.so $(BUILD)/sqlite/libfence.a $(DESTDIR)$(LIBDIR)
 	install -m 644 $(BUILD)/sqlite/fence_sqlite.h $(DESTDIR)$(INCLUDEDIR)
-	+@[ -z '$(HAVE_PGXS)' ] || $(MAKE) --no-print-directory install-pg
+	+@[ -z '$(HAVE_PG_HEADERS)' ] || $(MAKE) --no-print-directory install-pg
 	+@if [ -n '$(HAVE_CLIENT_LIBS)' ]; then $(MAKE) --no-print-directory install-client; \
 	  else echo 'install: skipped the client library; run `make client` to get its dependencies'; fi
 
 uninstall: uninstall-client  ## remove the installed files
 	rm -f $(addprefix $(DESTDIR)$(LIBDIR)/,fence.so libfence.a) $(DESTDIR)$(INCLUDEDIR)/fence_sqlite.h
-	+@[ -z '$(HAVE_PGXS)' ] || $(MAKE) --no-print-directory uninstall-pg
+	+@[ -z '$(HAVE_PG_HEADERS)' ] || $(MAKE) --no-print-directory uninstall-pg
 
 FILE = $(BUILD)/fence.db
 sqlite-shell:  ## open FILE=build/fence.db in the sqlite3 shell with Fence loaded
 	@scripts/deps sqlite-shell
 	@$(MAKE) --no-print-directory -s -j$(JOBS) $(LOADABLE)
-	@sqlite3 -cmd '.load $(LOADABLE)' '$(FILE)' || :  # it fails where a statement did
+	@sqlite3 -list -cmd '.load $(LOADABLE)' '$(FILE)' || :  # it fails where a statement did
 
 demo:  ## show a paused owner's write being refused, on SQLite
 	@scripts/deps demo
@@ -182,7 +183,8 @@ PG_CONFIG ?= pg_config
 # PGXS runs in another folder.
 override PG_CONFIG := $(if $(findstring /,$(PG_CONFIG)),$(abspath $(PG_CONFIG)),$(PG_CONFIG))
 export PG_CONFIG BUILD
-HAVE_PGXS = $(wildcard $(shell $(PG_CONFIG) --pgxs 2>/dev/null))
+# PGXS itself proves nothing, because Debian installs it with psql.
+HAVE_PG_HEADERS = $(wildcard $(shell $(PG_CONFIG) --includedir-server 2>/dev/null)/postgres.h)
 # The compilers are ours: PGXS names those that built the server, which may not be installed.
 PGXS_MAKE = $(MAKE) --no-print-directory -C $(BUILD)/pg -f $(CURDIR)/pg_ext/Makefile \
   PG_CONFIG='$(PG_CONFIG)' CC='$(CC)' CXX='$(CXX)' CFLAGS='$(CXXFLAGS)' CXXFLAGS='$(CXXFLAGS)'
@@ -194,7 +196,10 @@ pg install-pg uninstall-pg installcheck: export FENCE_WARNINGS = $(WARNINGS)
 pg install-pg uninstall-pg installcheck: export FENCE_WITHOUT = $(WITHOUT)
 pg install-pg uninstall-pg installcheck: export FENCE_SQL_SOURCES = $(SQL_SOURCES)
 
-pg: $(CORE_OBJ)  ## build the PostgreSQL extension
+pg-headers:
+	@scripts/deps pg
+
+pg: pg-headers $(CORE_OBJ)  ## build the PostgreSQL extension
 	@mkdir -p $(BUILD)/pg
 	+@$(PGXS_MAKE) all
 
@@ -264,6 +269,6 @@ clean:  ## remove all build output and the temporary server
 	rm -rf $(BUILD)
 
 .PHONY: all help deps sqlite install uninstall sqlite-shell demo pg install-pg uninstall-pg pg-start pg-stop \
-  pg-built pg-env sql-edition demo-pg installcheck format dist clean
+  pg-built pg-headers pg-env sql-edition demo-pg installcheck format dist clean
 
 -include $(if $(wildcard $(BUILD)/obj),$(call under,$(BUILD)/obj,*.d))

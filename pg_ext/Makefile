@@ -7,7 +7,7 @@ $(if $(FENCE_ROOT),,$(error run `make pg` in the top-level directory))
 
 PG_CONFIG = pg_config
 PGXS := $(shell $(PG_CONFIG) --pgxs)
-$(if $(wildcard $(PGXS)),,$(error could not find the server headers with $(PG_CONFIG); on Debian install postgresql-server-dev-15))
+$(if $(wildcard $(PGXS)),,$(error could not find PGXS with $(PG_CONFIG); set PG_CONFIG to your server's pg_config))
 
 SELF := $(lastword $(MAKEFILE_LIST))
 HERE := $(dir $(SELF))

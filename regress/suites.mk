@@ -50,7 +50,7 @@ $(BUILD)/regress/stress/fuzz/error_fuzz: $(patsubst %,$(BUILD)/obj/client/client
 
 # ---- running them ----------------------------------------------------------
 
-export FENCE_EXTENSION = $(abspath $(BUILD))/sqlite/fence.so
+export FENCE_EXTENSION = $(abspath $(LOADABLE))
 export FENCE_COMMAND = $(abspath $(BUILD))/client/fence
 # Tests start Python thousands of times, so it keeps what it compiles, outside the sources.
 export PYTHONPYCACHEPREFIX ?= $(CURDIR)/build/pycache

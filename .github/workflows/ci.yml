@@ -98,11 +98,13 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           environment-name: test
-          create-args: python=3.12 pip
+          create-args: python=3.12 pip make
       - run: |
           pip install --no-index --find-links wheels fencedb
           FENCE_EXTENSION=$(python -c 'import fencedb; print(fencedb.loadable_path())') \
             python regress/conformance/run.py
+      # Apple's SQLite headers are for a library that loads no extensions.
+      - run: make demo CXXFLAGS="-O2 -isystem $CONDA_PREFIX/include"
 
   packages:
     if: startsWith(github.ref, 'refs/tags/v')

@@ -65,8 +65,7 @@ class Actor:
     def freeze(self):
         """SIGSTOP; returns when the kernel says that the process is stopped."""
         os.kill(self.pid, signal.SIGSTOP)
-        state = os.waitid(os.P_PID, self.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
-        if state.si_code != os.CLD_STOPPED:
+        if not os.WIFSTOPPED(os.waitpid(self.pid, os.WUNTRACED)[1]):
             raise ActorGone(f"{self.name} exited instead of pausing")
 
     def thaw(self):

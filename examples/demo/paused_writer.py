@@ -4,7 +4,7 @@
 A owns a log and is frozen. B takes the log over and goes on. A is thawed, knows
 nothing of all that, and goes on as well: it must be refused.
 
-The library is $FENCE_EXTENSION, or else build/sqlite/fence.so. Ends with `ok`,
+The library is $FENCE_EXTENSION, or else the one in build/sqlite. Ends with `ok`,
 or says what went wrong and exits with 1.
 """
 import os
@@ -34,8 +34,9 @@ class PausedWriter(Play):
     def __init__(self, options):
         super().__init__(options)
         self.kind = "--plain" if options.plain else "--fenced"
+        built = "build/sqlite/fence." + ("dylib" if sys.platform == "darwin" else "so")
         self.extension = os.path.abspath(
-            os.environ.get("FENCE_EXTENSION") or os.path.join(TOP, "build/sqlite/fence.so"))
+            os.environ.get("FENCE_EXTENSION") or os.path.join(TOP, built))
         self.folder = None
 
     # ---- the stage -------------------------------------------------------------

@@ -15,8 +15,9 @@ NAMESPACE, KEY = "contracts", "c-42"
 
 def end_with_parent(parent):
     """Even a frozen process must not outlive the demo, however that ends."""
-    pr_set_pdeathsig = 1
-    ctypes.CDLL(None).prctl(pr_set_pdeathsig, signal.SIGKILL)
+    if sys.platform == "linux":  # Elsewhere, kill -9 of the demo can leave a frozen process.
+        pr_set_pdeathsig = 1
+        ctypes.CDLL(None).prctl(pr_set_pdeathsig, signal.SIGKILL)
     if os.getppid() != parent:
         sys.exit(1)
 

@@ -1,8 +1,7 @@
 # The server extension alone, behind the targets that pg_buildext and PGXN clients call.
 TOP := $(abspath $(dir $(lastword $(MAKEFILE_LIST)))../..)
 PG_CONFIG ?= pg_config
-# A compiler newer than ours may have new warnings, which are no reason to refuse an installation.
-FORWARD = $(MAKE) -C '$(TOP)' -f Makefile PG_CONFIG='$(PG_CONFIG)' EXTRA_CXXFLAGS=-Wno-error
+FORWARD = $(MAKE) -C '$(TOP)' -f Makefile PG_CONFIG='$(PG_CONFIG)'
 
 all:
 	+$(FORWARD) pg

@@ -1,5 +1,6 @@
-# An empty Debian 12 for the bash script that sources this file. That script calls `outside ARGS`,
-# which runs it again as `SCRIPT --inside FOLDER ARGS`; there it sets `root` and calls `build_root`.
+# An empty Debian for the bash script that sources this file. That script calls `outside ARGS`,
+# which runs it again as `SCRIPT --inside FOLDER ARGS`; there it sets `root`, and `release` if it
+# wants another than Debian 12, and calls `build_root`.
 #
 # Everything lies in one temporary folder. What is mounted and what runs there
 # lives in name spaces of their own and ends with this script, however it ends.
@@ -47,10 +48,13 @@ outside() {
 
 # ---- inside: the empty Debian --------------------------------------------------
 
-# The mirrors of this very machine, as lines of sources.list.
+# The mirrors of this very machine, as lines of sources.list for that release. sid has no updates.
 sources() {
+  local own updates='(-updates|-security)?'
+  own=$(. /etc/os-release && echo "$VERSION_CODENAME")
+  [ "$release" != sid ] || updates=
   apt-get indextargets --format 'deb $(REPO_URI) $(RELEASE) $(COMPONENT)' 'Created-By: Packages' |
-    grep -E "^deb [^ ]+ $release(-updates|-security)? " | sort -u
+    grep -E "^deb [^ ]+ $own$updates " | sed "s/ $own/ $release/" | sort -u
 }
 
 # How this machine reaches mirrors and registries, and nothing that is a secret.
@@ -63,7 +67,7 @@ copy_network_settings() {
     cp -r /usr/local/share/ca-certificates/. "$root/usr/local/share/ca-certificates/"
   fi
   mapfile -t network < <(
-    env | grep -iE '^(https?_proxy|no_proxy|npm_config_(registry|proxy|https_proxy))=' || true
+    env | grep -iE '^(https?_proxy|no_proxy|npm_config_(registry|proxy|https_proxy)|pip_index_url)=' || true
     sed -nE 's/^(registry|proxy) *= */npm_config_\1=/p; s/^https-proxy *= */npm_config_https_proxy=/p' \
       ~/.npmrc 2>/dev/null || true
   )
@@ -71,6 +75,7 @@ copy_network_settings() {
   # Debian's, it does so here too.
   [ -z "${NODE_EXTRA_CA_CERTS:-}" ] ||
     network+=("NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt")
+  [ -z "${PIP_CERT:-}" ] || network+=("PIP_CERT=/etc/ssl/certs/ca-certificates.crt")
 }
 
 build_root() {

@@ -7,7 +7,7 @@ import pytest
 import variant
 from commands import run
 
-DEBIANS_GO = Path("/usr/lib/go-1.19/bin")
+DEBIANS_GO = Path("/usr/lib/go/bin")
 TESTS = variant.TOP / "regress/client/go"
 
 

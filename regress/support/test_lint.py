@@ -122,6 +122,11 @@ def test_text(kind):
     succeed("regress/support/check-text", kind)
 
 
+def test_no_file_names_a_path_of_this_machine():
+    """Not in `make check`, because a user's checkout may be at a path that the manual shows."""
+    succeed("regress/support/check-text", "paths")
+
+
 @pytest.mark.quick
 @pytest.mark.parametrize("engine", ["sqlite", "pg"])
 def test_symbols(engine):

@@ -84,10 +84,11 @@ def test_rows_are_sealed_as_the_document_says(path):
         assert home["participants"] == b"\x04node"
         life = file.execute("SELECT * FROM fence_life_v1").fetchone()
         status = os.stat(path)
-        born = subprocess.run(["stat", "-c", "%.9W", path], check=True, capture_output=True).stdout
+        # Not every stat keeps the nanoseconds in %.9W. Without a time of birth, this prints "0 -".
+        born = subprocess.check_output(["stat", "-c", "%W %w", path], text=True)
+        born_ns = int(born.split()[0]) * 10**9 + int(born.partition(".")[2][:9] or 0)
         assert life["file"] == siphash128(bytes(16), b"".join(map(number, (
-            os.major(status.st_dev), os.minor(status.st_dev), status.st_ino,
-            int(born.replace(b".", b""))))))
+            os.major(status.st_dev), os.minor(status.st_dev), status.st_ino, born_ns))))
         granted = file.execute("SELECT * FROM fence_delegation_v1 WHERE scope = 's'").fetchone()
         assert granted["holder"] == hashlib.sha256(uuid.UUID(HOLDER).bytes).digest()[:16]
         assert granted["request"] == siphash128(seal_key, number(15) + text("request"))
