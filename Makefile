@@ -53,7 +53,7 @@ endif
 # ---- compiling -------------------------------------------------------------
 
 # regress/suites.mk sets FENCE_WERROR for the tests. A newer compiler must not stop a user's build.
-WARNINGS := -Wall -Wextra -Wshadow -Wconversion -Wno-sign-conversion -Wundef -Wformat=2 \
+WARNINGS = -Wall -Wextra -Wshadow -Wconversion -Wno-sign-conversion -Wundef -Wformat=2 \
   -Wnon-virtual-dtor -Woverloaded-virtual $(FENCE_WERROR)
 # -g1 is enough for a backtrace with line numbers. For a debugger, pass CXXFLAGS='-Og -g'.
 CXXFLAGS ?= -O2 -g1

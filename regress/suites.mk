@@ -111,7 +111,7 @@ endif
 
 check: part-quick  ## the tests marked quick; 5 min. make lint runs the linters
 
-## .ci/run: the gate: every test that is not marked long; up to 60 min
+## .ci/run: the gate: every test that is not marked long; about an hour
 
 check-all:  ## for a release: all tests, or those of PART=...; hours
 	@.ci/run $(call chosen,$(GATE) $(BEYOND_THE_GATE))

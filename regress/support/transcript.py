@@ -71,7 +71,7 @@ def shell_command(line):
     words = shlex.split(line.removeprefix("$ "))
     if words[:2] == ["make", "sqlite-shell"]:
         file = words[2].removeprefix("FILE=")
-        return ["sqlite3", "-interactive", "-cmd", f".load {extension()}", file]
+        return ["sqlite3", "-interactive", "-list", "-cmd", f".load {extension()}", file]
     return [words[0], "-interactive", *words[1:]]
 
 
