@@ -9,9 +9,13 @@ import variant
 from commands import succeed
 from node_modules import generate_prisma, newest_node
 from psycopg.conninfo import conninfo_to_dict
+from release import VERSIONS, marked
 
+RELEASES = VERSIONS[VERSIONS.index("0.6.0"):]
 pytestmark = [pytest.mark.newest, pytest.mark.parametrize("release, engine, installed", [
-    ("0_6_0", "postgresql", None), ("0_6_0", "postgresql", "0.6.0"), ("0_6_0", "sql", "0.6.0")])]
+    *((version.replace(".", "_"), "postgresql", None) for version in RELEASES),
+    *(pytest.param(one.values[0].replace(".", "_"), engine, *one.values, marks=one.marks)
+      for engine in ("postgresql", "sql") for one in marked(RELEASES))])]
 HERE = Path(__file__).parent
 
 

@@ -87,7 +87,7 @@ def test_no_claim_after_a_release_in_a_transaction(run_tests):
 @pytest.mark.parametrize("installed, folder", [
     *(pytest.param(*one.values, "api", id=one.values[0], marks=one.marks)
       for one in release.marked(release.VERSIONS[2:])),
-    ("0.6.0", "native")])
+    pytest.param("0.6.0", "native", marks=pytest.mark.long)])
 def test_a_program_for_a_release_on_its_server(run_tests, installed, folder):
     program = newest_program(folder, "test", "-c", "-vet=off")
     test = f"TestWrittenFor{installed.replace('.', '')}"

@@ -150,7 +150,7 @@ for nanoseconds in range(1, 5000):
 
 
 @pytest.mark.parametrize("release, engine, installed", [
-    *((release, engine, None) for release in ("0_2_0", "0_3_0", "0_4_0", "0_5_0", "0_6_0")
+    *((version.replace(".", "_"), engine, None) for version in VERSIONS[1:]
       for engine in ("sqlite", "postgresql")),
     *(pytest.param(one.values[0].replace(".", "_"), engine, *one.values, marks=one.marks)
       for engine, first in (("postgresql", 1), ("sql", 2)) for one in marked(VERSIONS[first:]))])

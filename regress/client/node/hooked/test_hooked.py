@@ -53,8 +53,9 @@ def assert_passes(node, program, place_address, **variables):
 
 @pytest.mark.long(but="postgresql")
 @NOT_ON_SQLITE
-@pytest.mark.parametrize("program", ["bundles", "driver", "faults", "jobs", "mixed", "oddities",
-                                     "pipelined", "written_for_0_6_0"])
+@pytest.mark.parametrize("program", [
+    "bundles", "driver", "faults", "jobs", "mixed", "oddities", "pipelined", "written_for_0_6_0",
+    pytest.param("written_for_0_7_0", marks=pytest.mark.long)])
 def test_program(place, database, node, program):
     Stage(database)
     with Pooler(place.server) as pooler:
