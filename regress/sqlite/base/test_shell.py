@@ -197,7 +197,7 @@ def test_restored_dump_still_fences(full, tmp_path, options):
 def test_schema_can_be_looked_at_with_and_without_the_extension(full, look_at):
     for done in (command(full, look_at), run([full, look_at])):
         assert (done.returncode, done.stderr) == (0, "")
-        assert "fence_oplog_v1" in done.stdout
+        assert ("fence_oplog_noblob" if look_at == ".indexes" else "fence_oplog_v1") in done.stdout
 
 
 def test_log_can_be_read_but_not_written_without_the_extension(full):
