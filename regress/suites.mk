@@ -105,7 +105,7 @@ TEST_TARGETS := $(TEST_PARTS:%=part-%) built all-built lint
 # Huge pages spare the many short processes of the tests most of their page faults.
 $(TEST_TARGETS): export GLIBC_TUNABLES := glibc.malloc.hugetlb=1
 # Warnings are errors only for the compilers that the gate runs on.
-ifeq ($(shell grep -sx VERSION_CODENAME=bookworm /etc/os-release),VERSION_CODENAME=bookworm)
+ifeq ($(shell sed -n 's/^VERSION_CODENAME=//p' /etc/os-release 2>/dev/null),bookworm)
 $(TEST_TARGETS): export FENCE_WERROR := -Werror
 endif
 

@@ -174,10 +174,11 @@ inline TableScanDesc begin_table_scan(Relation table, Snapshot snapshot) {
 #endif
 }
 
-// Finds and locks the row that has the same key. From 19 on, a flag would compare all columns.
+// Finds and locks the row that has the same key. From 19 on, all columns are compared unless the
+// flag says that the index is unique.
 inline bool lock_row_with_key(Relation table, Oid key, TupleTableSlot* row, TupleTableSlot* found) {
 #if PG_VERSION_NUM >= 190000
-  return RelationFindReplTupleByIndex(table, key, false, LockTupleExclusive, row, found);
+  return RelationFindReplTupleByIndex(table, key, true, LockTupleExclusive, row, found);
 #else
   return RelationFindReplTupleByIndex(table, key, LockTupleExclusive, row, found);
 #endif

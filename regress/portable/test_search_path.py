@@ -52,7 +52,9 @@ def test_it_names_the_indexes_that_open_sessions_stop_matching(database):
             assert outcome(db, upsert) == 1
             printed = database.run(INSTALLER, "psql", "-Xc", statement)[1]
             assert "expressions of public.i\nHINT:  reconnect" in printed
-            assert (outcome(db, upsert), database.ask(APP, upsert)) == ("42P10", 1)
+            # From 19 on, ON CONFLICT still matches an expression that has become inlinable.
+            stale = 1 if statement == UNPIN and db.info.server_version >= 190000 else "42P10"
+            assert (outcome(db, upsert), database.ask(APP, upsert)) == (stale, 1)
 
 
 def test_it_is_for_the_installer_and_leaves_the_functions_of_users(database):

@@ -145,12 +145,16 @@ def test_the_sql_edition_counts_from_the_earliest_sign_of_the_promotion(aged, he
     aged.sql("CHECKPOINT")
     heir.catch_up()
     change("CHECKPOINT", ["plain"])
+    # From 19 on, a promotion waits for the checkpointer, so that is stopped only afterwards. These
+    # dirty pages make it spread the first checkpoint over most of a minute.
+    aged.sql("CREATE TABLE dirty AS SELECT generate_series(1, 120000)")
+    heir.catch_up()
     checkpointer = pid_of("checkpointer")
     let_pass(1200)
+    before = boot_ms()
+    heir.promote()
     os.kill(checkpointer, signal.SIGSTOP)
     try:
-        before = boot_ms()
-        heir.promote()
         wait_until(lambda: pid_of("autovacuum launcher"))
         launched = let_pass(200)
         counts_from(before, launched)
