@@ -24,6 +24,12 @@ def test_a_warning_stops_only_the_build_for_the_tests(target, stops, tmp_path):
     assert os.path.exists(first) != stops
 
 
+@pytest.mark.parametrize("program", ["/nonexistent", "/bin/true"])
+def test_a_bad_pg_config_is_an_error_before_anything_is_compiled(program, tmp_path):
+    status, output = run("make", f"BUILD={tmp_path}", f"PG_CONFIG={program}", "pg")
+    assert status != 0 and f"PG_CONFIG is '{program}'" in output and not any(tmp_path.iterdir())
+
+
 @pytest.mark.parametrize("wanted, lacking, named", [
     ("demo", None, None), ("demo-pg", None, None), ("check", None, None),
     ("demo", "python3", "python3"), ("sqlite-shell", "sqlite3", "sqlite3"),

@@ -76,7 +76,9 @@ with fencedb.follow_owner(psycopg_pool.ConnectionPool(sys.argv[1], min_size=1, o
 @pytest.mark.parametrize("first, last", [
     (100, 200), pytest.param(1000, 10000, marks=pytest.mark.long)])
 @pytest.mark.parametrize("view", ["without_owner", "with_owner", "on_pool"])
-def test_memory_stays_flat_beside_django_prometheus(run_django, stage, view, first, last):
+def test_memory_stays_flat_beside_django_prometheus(run_django, stage, view, first, last,
+                                                    monkeypatch):
+    monkeypatch.delenv("GLIBC_TUNABLES", raising=False)  # One huge page would exceed the limit.
     program = run_django(REQUESTS, package="django_prometheus")
     program.order(f"{view} {first} {last}")
     (blocks, kb), (later_blocks, later_kb) = (
