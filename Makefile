@@ -64,7 +64,9 @@ COMMON = -std=c++17 $(CXXFLAGS) -fPIC -fstack-protector-strong -U_FORTIFY_SOURCE
   -ffile-prefix-map=$(CURDIR)=. $(WARNINGS) $(DEFINES) -I. -I$(BUILD)/obj -MMD -MP
 # What is loaded into somebody else's process uses no part of the C++ run time:
 # no exceptions to cross a C boundary, nothing to clash with the host's own copy.
-LIBRARY = $(COMMON) $(NO_PLT) -fno-exceptions -fno-rtti -fno-threadsafe-statics -fvisibility=hidden
+# From GCC 15 on, -O0 turns on the standard library's assertions, which call that run time.
+LIBRARY = $(COMMON) $(NO_PLT) -fno-exceptions -fno-rtti -fno-threadsafe-statics -fvisibility=hidden \
+  -D_GLIBCXX_NO_ASSERTIONS
 
 CORE := $(call under,core,*.cc)
 EXT := $(call under,sqlite_ext,*.cc)
