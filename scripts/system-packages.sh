@@ -21,7 +21,7 @@ has_equivalent() {
   libkrb5-dev) has_server_header libpq/libpq.h || has_header gssapi/gssapi.h ;;
   libsqlite3-dev) has_header sqlite3ext.h ;;
   libgtest-dev) has_header gtest/gtest.h ;;
-  libpq-dev) pkg-config libpq ;;
+  libpq-dev) pkg-config --modversion libpq ;;
   libjansson-dev) pkg-config jansson ;;
   pkgconf) command -v pkg-config ;;
   clang | git | make | pgbouncer | sqlite3) command -v "$1" ;;
