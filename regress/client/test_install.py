@@ -38,7 +38,7 @@ def test_every_subcommand_and_flag_of_the_release_is_still_there(version):
     released = release.recorded(release.CLIENT, version)
     today = release.command_flags(variant.built("client/fence"))
     if version < "0.7.0":  # These fixtures have only the first word of --no-wait and the like.
-        today = {name: [re.sub(r"(--\w+)-.*", r"\1", flag) for flag in today[name]] for name in today}
+        today = {name: [re.sub(r"(--\w+)-.*", r"\1", one) for one in today[name]] for name in today}
     assert len(released) > 10
     for name, flags in released.items():
         assert flags and without_value_names(flags) <= without_value_names(today[name]), name
