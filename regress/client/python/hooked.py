@@ -23,14 +23,13 @@ class Application:
         async with self.connect(autocommit=True) as db:
             return await self.send(db, text)
 
+    def transaction(self):
+        return inside(self.savepoint()) if self.db else self.borrow(autocommit=False)
+
     @manager
-    async def transaction(self):
-        if self.db:
-            async with inside(self.savepoint()):
-                yield
-            return
+    async def borrow(self, autocommit):
         try:
-            async with self.connect(autocommit=False) as self.db:
+            async with self.connect(autocommit) as self.db:
                 yield
         finally:
             self.db = None

@@ -1,13 +1,18 @@
 """On psycopg 3, the assertions travel with the statement."""
 import asyncio
 import contextlib
+import ctypes
 import functools
 import itertools
+import linecache
 import os
 import pkgutil
 import random
+import re
+import signal
 import sys
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
@@ -82,10 +87,12 @@ def test_a_refused_statement_is_not_taken_for_prepared(pool, stage, session):
 
 
 @ON_POSTGRESQL
-def test_a_parameter_that_psycopg_rejects_is_no_failed_write(pool, stage, session):
+def test_parameters_that_the_driver_rejects_are_no_failed_write(pool, stage, session):
     with session.once("app", "a", 1), pool.connection() as db:
         with pytest.raises(psycopg.ProgrammingError, match="adapt"):
             db.execute("INSERT INTO note VALUES (%s)", [object()])
+        with pytest.raises(psycopg.OperationalError, match="number of parameters"):
+            db.execute("INSERT INTO note VALUES (%s)" + ", (%s)" * 65_999, list(range(66_000)))
         assert db.execute("SELECT length(%s)", ["x" * 5_000_000]).fetchone() == (5_000_000,)
     stage.done("a")
 
@@ -153,6 +160,62 @@ def test_a_loss_does_not_cancel_a_commit_that_waits_for_a_standby():
                 pair.restore()
             writing.result(LONGEST)
         assert admin.execute("TABLE note").fetchall() == [(1,)]
+
+
+def raise_time_limit(_, frame):
+    # In Python 3.14, an exception on the line of a with statement can leave psycopg's lock held.
+    if "with " not in linecache.getline(frame.f_code.co_filename, frame.f_lineno or 0):
+        raise TimeoutError
+
+
+@NOT_ON_SQLITE
+@pytest.mark.long(but="postgresql")
+@pytest.mark.timeout(method="thread")  # The other method needs SIGALRM.
+@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("framework", ["django", "sqlalchemy", "pool_manual"])
+@in_loop
+async def test_a_signals_handler_raises_at_random_moments(place, stage, session, framework, seed):
+    """As Celery's soft time limit does. The table is protected, so a lost assertion is ZF005."""
+    async def write():
+        n = next(notes)
+        assert await application.execute(f"INSERT INTO note VALUES ({n}) RETURNING n") == n
+        return n
+
+    async def write_under_limit(limit):
+        try:
+            signal.setitimer(signal.ITIMER_REAL, limit)
+            written = await write()
+            signal.setitimer(signal.ITIMER_REAL, 0)
+            return written
+        except (TimeoutError, ctypes.ArgumentError):  # ctypes wraps what strikes in its arguments.
+            interrupted.append(limit)
+            return await write()  # Here the traceback still keeps the interrupted call alive.
+
+    def scope():
+        """It borrows the connection, because a signal inside a pool can leak one."""
+        if chance.random() < 0.5:
+            return application.transaction()
+        return contextlib.nullcontext() if framework == "django" else application.borrow(True)
+
+    stage.rows("SELECT fence_protect('note', 'app', key => 'a')")
+    chance, notes, committed, interrupted = random.Random(seed), itertools.count(), set(), []
+    async with HOOKED[framework]().open(place[1]) as application, contextlib.AsyncExitStack() as end:
+        end.callback(signal.signal, signal.SIGALRM, signal.signal(signal.SIGALRM, raise_time_limit))
+        end.callback(signal.setitimer, signal.ITIMER_REAL, 0)
+        with session.acquire("app", "a"):
+            for _ in range(100):
+                committed.add(await write())  # The framework has recovered.
+                start = time.monotonic()
+                committed.add(await write())
+                limit = chance.random() * (time.monotonic() - start)
+                try:
+                    async with scope():
+                        written = await write_under_limit(limit)
+                    committed.add(written)
+                except Exception as error:
+                    assert re.search("connection.* (closed|broke|lost)|reconnect", str(error)), error
+    assert interrupted and committed <= set(stage.notes())
+    stage.assert_no_open_transaction()
 
 
 class Faults:

@@ -1,8 +1,9 @@
 """Uses follow_owner on every kind of target that it took in fencedb 0.6.0, and passes on that
-release. Never change it.
+release. Never adapt it to a later one.
 
     written_for_0_6_0_hooks.py DSN"""
 import asyncio
+import signal
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -94,6 +95,26 @@ def on_alias(statement):
         cursor.execute(statement)
 
 
+def time_limit(*_):
+    raise TimeoutError
+
+
+def check_errors_of_a_first_statement():
+    signal.signal(signal.SIGALRM, time_limit)
+    with session.acquire("app", "errors"):
+        with raises(psycopg.OperationalError), pool.connection() as db:
+            try:
+                signal.alarm(1)
+                db.execute("SELECT pg_sleep(60)")
+            except TimeoutError:
+                db.execute("SELECT 1")
+        with pool.connection() as db:
+            with raises(psycopg.OperationalError):
+                db.execute("SELECT %s" + ", %s" * 65_999, [1] * 66_000)
+            db.execute(INSERT % "usable")
+    assert take_notes() == {"usable"}
+
+
 async def with_asyncio():
     async def on_pool(statement):
         async with pool.connection() as db:
@@ -116,6 +137,7 @@ with raises(SetupError):
 with Session(lambda: psycopg.connect(DSN), 60) as session:
     with ConnectionPool(DSN, min_size=1, open=False) as pool:
         check("pool", pool, on_pool)
+        check_errors_of_a_first_statement()
     for driver in "psycopg", "psycopg2":
         engine = create_engine(url(driver))
         check(driver, engine, on_engine)

@@ -53,8 +53,8 @@ class PsycopgConnection(HookedConnection, WatchedConnection):
         self.sent: Counter[Kind] = Counter()
         self.watch(db)
 
-    def begin_statement(self, kind: Kind) -> None:
-        super().begin_statement(kind)
+    def begin_statement(self, call: object, kind: Kind) -> None:
+        super().begin_statement(call, kind)
         self.sent[kind] += 1
 
     def late_check(self) -> Callable[[], None]:
@@ -148,16 +148,18 @@ class SyncConnection(PsycopgConnection):
         self.own["rollback"]()
 
     @contextmanager
-    def hooking(self, query: Any, *sending: Any) -> Iterator[None]:
+    def hooking(self, query: Any) -> Iterator[None]:
         if self.needs_hook():
-            with self.turn, HookedCall(self, query, *sending):
+            with self.turn, HookedCall(self, query):
                 yield
         else:
             yield
 
     def call(self, query: Any, method: Callable[[], Any], *sending: Any) -> Any:
-        with self.hooking(query, *sending):
+        if not self.needs_hook():
             return method()
+        with self.turn:
+            return HookedCall(self, query, *sending).run(method)
 
     @contextmanager
     def block(self, query: Any, manager: Callable[[], Any]) -> Iterator[Any]:
@@ -202,16 +204,18 @@ class AsyncConnection(PsycopgConnection):
         await self.own["rollback"]()
 
     @asynccontextmanager
-    async def hooking(self, query: Any, *sending: Any) -> AsyncIterator[None]:
+    async def hooking(self, query: Any) -> AsyncIterator[None]:
         if self.needs_hook():
-            async with self.turn.hold(), HookedCall(self, query, *sending):
+            async with self.turn.hold(), HookedCall(self, query):
                 yield
         else:
             yield
 
     async def call(self, query: Any, method: Callable[[], Any], *sending: Any) -> Any:
-        async with self.hooking(query, *sending):
+        if not self.needs_hook():
             return await method()
+        async with self.turn.hold():
+            return await HookedCall(self, query, *sending).run_async(method)
 
     @asynccontextmanager
     async def block(self, query: Any, manager: Callable[[], Any]) -> AsyncIterator[Any]:

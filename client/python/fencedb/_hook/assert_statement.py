@@ -1,10 +1,10 @@
 """Asserts the current owners before each statement of the application, and follows its result."""
 from __future__ import annotations
 
-from contextlib import suppress
+from contextlib import contextmanager
 from enum import Enum, auto
 from functools import partial
-from typing import Any, Callable
+from typing import Any, Awaitable, Callable, Iterator
 
 from .._connection import statements as sql
 from .._connection.postgresql import BROKEN, IDLE, INERROR, INTRANS
@@ -18,6 +18,7 @@ from .._transaction.ownership import Ownership
 from .changed_rows import has_changed_rows
 from .connection_state import HookedConnection
 from .copies import IMPORTED_TWICE, is_in_foreign_block
+from .current_block import raise_instead
 from .pipeline_psycopg import Pipeline
 from .transaction_state import FencedTransaction, HookedTransaction, State
 
@@ -36,12 +37,23 @@ class Phase(Enum):
     COMMIT_SENT = auto()  # If the connection breaks now, the outcome is unknown.
 
 
+@contextmanager
+def ignoring_driver_errors() -> Iterator[None]:
+    """It lets through what a signal's handler has raised, such as a task's time limit."""
+    try:
+        yield
+    except Exception as error:
+        cause = driver_error(error)
+        if not (is_of_database(cause) or isinstance(cause, ConnectionError)
+                or type(cause).__module__.startswith(("asyncpg", "sqlalchemy"))):
+            raise
+
+
 def through_hook(connection: HookedConnection, query: Any, call: Callable[[], Result],
                  cursor: Any = None, sender: Any = None) -> Result:
     if not connection.needs_hook():
         return call()
-    with HookedCall(connection, query, cursor, sender):
-        return call()
+    return HookedCall(connection, query, cursor, sender).run(call)
 
 
 class HookedCall:
@@ -57,6 +69,33 @@ class HookedCall:
         self.ending: list[FencedTransaction] = []  # These end with this call.
         self.pipeline: Pipeline | None = None
         self.pipelined: list[HookedTransaction] = []  # Their assertions travel in that pipeline.
+        self.has_concluded = False
+
+    def run(self, call: Callable[[], Result]) -> Result:
+        try:
+            with self:
+                return call()
+        except BaseException:
+            self.give_up_if_interrupted()
+            raise
+
+    async def run_async(self, call: Callable[[], Awaitable[Result]]) -> Result:
+        try:
+            async with self:
+                return await call()
+        except BaseException:
+            self.give_up_if_interrupted()
+            raise
+
+    def give_up_if_interrupted(self) -> None:
+        """A signal's handler can raise between any two steps of this class. The hook then cannot
+        tell what the open transaction has asserted, or who will commit it."""
+        if not self.has_concluded:
+            self.connection.end_call(self)
+            if self.pipeline:
+                self.pipeline.remove()
+            if self.connection.status() != IDLE:
+                self.connection.discard()
 
     def __enter__(self) -> None:
         run_blocking(self.__aenter__())
@@ -65,16 +104,16 @@ class HookedCall:
         run_blocking(self.__aexit__(kind, error, traceback))
 
     async def __aenter__(self) -> None:
-        self.connection.begin_call(self.kind)
+        self.connection.begin_call(self, self.kind)
         try:
             await self.before()
         except BaseException as error:
             await self.conclude(error)
             raise
-        self.connection.begin_statement(self.kind)
+        self.connection.begin_statement(self, self.kind)
 
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        self.connection.end_statement()
+        self.connection.end_statement(self)
         if (isinstance(error, GeneratorExit) and self.kind is Kind.STATEMENT
                 and self.connection.status() == INTRANS):
             error = None  # A stream was closed early, but its statement had succeeded.
@@ -147,9 +186,9 @@ class HookedCall:
     async def assert_owners(self, at_commit: bool = False) -> None:
         connection = self.connection
         for ownership in self.unasserted():
-            connection.add_transaction(
-                transaction := connection.transaction_class(connection, ownership))
+            transaction = connection.transaction_class(connection, ownership)
             try:
+                connection.add_transaction(transaction)
                 await transaction.send_assertion(at_commit)
                 await connection.settle()
                 if connection.status() == IDLE:  # The SQL edition would not object to that.
@@ -175,12 +214,15 @@ class HookedCall:
             self.connection.add_transaction(self.pipelined[-1])
         assertions = [(*one.assertion(), one.note_answer) for one in self.pipelined]
         self.pipeline = Pipeline(db, assertions, commits=self.phase is Phase.BEGUN)
+        self.pipeline.install()
+
+    def unanswered(self) -> list[FencedTransaction]:
+        return [one for one in self.pipelined if one.state is State.UNASSERTED]
 
     async def after_pipeline(self, pipeline: Pipeline, error: BaseException | None) -> None:
         if pipeline.has_sent_commit:
             self.phase = Phase.COMMIT_SENT
-        unanswered = [one for one in self.pipelined if one.state is State.UNASSERTED]
-        await self.connection.end_transactions([*unanswered])
+        unanswered = self.unanswered()
         assert error or not unanswered, "psycopg has sent a statement past its connection's wait"
         for one in self.pipelined:  # The server has skipped those after the one that failed.
             await one.after_assertion(error if one in unanswered[:1] else None)
@@ -209,12 +251,8 @@ class HookedCall:
     async def before_rollback(self, ending: list[FencedTransaction], may_ask: bool = True) -> None:
         self.ending = ending
         for one in ending:
-            try:
+            with ignoring_driver_errors():  # The rollback must be sent although a query has failed.
                 await one.before_rollback(may_ask)
-            except Exception as error:  # The rollback must be sent although a query has failed.
-                cause = driver_error(error)
-                if not (is_of_database(cause) or sqlstate(cause) or is_disconnect(cause)):
-                    raise
 
     async def after(self) -> None:
         connection = self.connection
@@ -247,20 +285,22 @@ class HookedCall:
 
     async def conclude(self, error: BaseException | None) -> None:
         """Raises what the application should get instead of `error`, if anything."""
+        explained = error
         try:
             if self.pipeline:
                 self.pipeline.remove()
             if error is not None:
+                await self.connection.end_transactions(self.unanswered())
                 await self.after_error(error)
             if isinstance(error, Exception):
                 explained = await self.explain(error)
                 if isinstance(explained, Refused):
                     self.remember(explained)
-                if explained is not error:
-                    raise explained
         finally:
-            self.connection.end_call()
+            self.connection.end_call(self)
             await self.connection.end_transactions(self.ending)
+        self.has_concluded = True
+        raise_instead(explained, error)
 
     async def after_error(self, error: BaseException) -> None:
         connection = self.connection
@@ -284,7 +324,7 @@ class HookedCall:
             error.add_note(NEEDS_UNFENCED)
         try:
             await self.before_rollback(connection.transactions(), isinstance(error, Exception))
-            with suppress(Exception):
+            with ignoring_driver_errors():
                 await connection.roll_back()
         finally:
             # An application in autocommit would take its next statements for committed.

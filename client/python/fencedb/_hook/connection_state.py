@@ -30,8 +30,8 @@ class HookedConnection:
         self._transactions: dict[Ownership, FencedTransaction] = {}
         # A failed assertion leaves no entry, but its transaction must not seem to commit.
         self._was_aborted_under_owner = False
-        self._calls = 0  # Calls can be nested.
-        self._statements = 0  # These calls have reached the application's own statement.
+        self._calls: set[object] = set()  # Calls can be nested.
+        self._statements: set[object] = set()  # These have reached the application's statement.
 
     def transactions(self) -> list[FencedTransaction]:
         return list(self._transactions.values())
@@ -64,26 +64,27 @@ class HookedConnection:
     def forget_abort(self) -> None:
         self._was_aborted_under_owner = False
 
-    def begin_call(self, kind: Kind) -> None:
-        self._calls += 1
+    def begin_call(self, call: object, kind: Kind) -> None:
+        self._calls.add(call)
         if self._was_aborted_under_owner and (kind in (Kind.ROLLBACK, Kind.ROLLBACK_TO)
                                               or self.status() == IDLE):
             self.forget_abort()
 
-    def begin_statement(self, kind: Kind) -> None:
-        self._statements += 1
+    def begin_statement(self, call: object, kind: Kind) -> None:
+        self._statements.add(call)
 
-    def end_statement(self) -> None:
-        self._statements -= 1
+    def end_statement(self, call: object) -> None:
+        self._statements.discard(call)
 
-    def end_call(self) -> None:
-        self._calls -= 1
+    def end_call(self, call: object) -> None:
+        self.end_statement(call)
+        self._calls.discard(call)
 
     def is_in_call(self) -> bool:
-        return self._calls > 0
+        return bool(self._calls)
 
     def is_running_statement(self) -> bool:
-        return self._statements > 0
+        return bool(self._statements)
 
     def lacks_owner(self) -> bool:
         return self.require_owner and not scopes.get()

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import sys
 from collections import deque
+from contextlib import suppress
 from functools import lru_cache, partial
 from types import FunctionType, MethodType
 from typing import Any, Callable, Generator, Sequence
@@ -51,22 +52,31 @@ def can_pipeline(cursor: Any, execute: Any, db: Any) -> bool:
 
 
 class Pipeline:
-    """Until `remove`, it replaces the connection's `wait` for its creator's next statement. With
-    `commits`, that statement gets a transaction of its own."""
+    """From `install` to `remove`, it replaces the connection's `wait` for its creator's next
+    statement. With `commits`, that statement gets a transaction of its own."""
 
     def __init__(self, db: Any, assertions: Sequence[Assertion], commits: bool) -> None:
         self.psycopg: Any = sys.modules["psycopg"]
         self.db, self.pgconn, self.caller = db, db.pgconn, worker()
         self.assertions, self.commits = assertions, commits
-        self.has_sent_commit = False
+        self.has_sent_commit = self.is_in_pipeline_mode = False
         self.readers: list[Callable[[Any], None]] = []  # Each gets the results of one command.
         # While this object is the connection's `_pipeline`, psycopg queues its commands here.
         self.command_queue: deque[Callable[[], None]] = deque()
         self.result_queue: deque[Any] = deque()
-        self.own_wait, self.db.wait = self.db.wait, self.wait
+        self.own_wait = db.wait
+
+    def install(self) -> None:
+        self.db.wait = self.wait
 
     def remove(self) -> None:
+        """Closes a connection whose replies an exception has left unread, because the next
+        statement would take them for its own. That must not happen before psycopg's `wait` has
+        ended, which reads on after Ctrl-C or a cancellation."""
         vars(self.db).pop("wait", None)
+        if self.is_in_pipeline_mode:
+            self.pgconn.finish()
+            self.is_in_pipeline_mode = False
 
     def wait(self, exchange: Exchange, *rest: Any, **options: Any) -> Any:
         # Another thread or task may share the connection, and must not take the assertions.
@@ -80,8 +90,9 @@ class Pipeline:
         yield from ()
 
     def around(self, statement: Exchange) -> Exchange:
-        pgconn = self.pgconn
+        pgconn, errors = self.pgconn, []
         is_idle = pgconn.transaction_status == IDLE
+        self.is_in_pipeline_mode = True
         pgconn.enter_pipeline_mode()
         try:
             # These enter libpq's buffer first, so whatever psycopg sends comes after them.
@@ -90,18 +101,19 @@ class Pipeline:
             for query, values, on_row in self.assertions:
                 self.send(query.numbered.encode(), values, on_row)
             pgconn.send_flush_request()  # A loss can cancel the statement only after their answer.
-            errors = yield from self.queue(statement)
-            if self.commits and not errors:
+            yield from self.queue(statement)
+            if self.commits:
                 self.has_sent_commit = True
                 self.send(b"COMMIT")
-            pgconn.pipeline_sync()
-            if errors := (yield from self.receive()) + errors:
-                raise errors[0]
-        finally:
-            try:
-                pgconn.exit_pipeline_mode()
-            except self.psycopg.OperationalError:  # Replies are outstanding, and nobody reads them.
-                pgconn.finish()
+        except Exception as error:  # psycopg or libpq may have rejected the parameters.
+            errors.append(error)
+        pgconn.pipeline_sync()
+        errors = (yield from self.receive()) + errors
+        with suppress(self.psycopg.OperationalError):  # Replies are outstanding.
+            pgconn.exit_pipeline_mode()
+            self.is_in_pipeline_mode = False
+        if errors:  # An error of the server must not hide the one that a signal's handler raised.
+            raise min(errors, key=lambda one: isinstance(one, self.psycopg.Error))
 
     def send(self, text: bytes, values: Sequence[object] = (),
              on_row: Callable[[Any], None] | None = None) -> None:
@@ -109,20 +121,15 @@ class Pipeline:
         self.pgconn.send_query_params(text, [str(value).encode(encoding) for value in values])
         self.readers.append(partial(self.read_own, on_row))
 
-    def queue(self, statement: Exchange) -> Generator[Any, Any, list[Exception]]:
-        """Returns the error, if psycopg rejects the statement or its parameters."""
-        self.db._pipeline = self
+    def queue(self, statement: Exchange) -> Exchange:
         try:
+            self.db._pipeline = self
             yield from statement
-        except Exception as error:
-            return [error]
         finally:
             self.db._pipeline = None
-        for command in self.command_queue:
+        for command, queued in zip(self.command_queue, self.result_queue):
             command()
-        self.readers += (partial(self.psycopg.Pipeline._process_results, self, one)
-                         for one in self.result_queue)
-        return []
+            self.readers.append(partial(self.psycopg.Pipeline._process_results, self, queued))
 
     def receive(self) -> Generator[Any, Any, list[Exception]]:
         """Reads all replies through that of the Sync. The first error has caused the others."""
