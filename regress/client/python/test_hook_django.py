@@ -124,6 +124,28 @@ def test_a_view_under_atomic_requests_queues_its_task_on_commit(db, stage, sessi
     stage.free("a")
 
 
+def test_a_late_callback_that_can_overwrite_the_successor_is_logged(db, stage, session, caplog):
+    def warnings(namespace, callback, is_late=True):
+        for _ in range(2):
+            with db.transaction.atomic() if is_late else fencedb.unfenced():
+                with session.acquire(namespace, "a"), db.transaction.atomic():
+                    db.transaction.on_commit(callback)
+        ask("DELETE FROM note")
+        return sum(f"namespace '{namespace}'" in message for message in caplog.messages)
+
+    fencedb._logger.told.clear()
+    update = functools.partial(ask, "/* late */ update note SET n = 0")
+    for silent in (lambda: ask("INSERT INTO note VALUES (1) ON CONFLICT DO NOTHING"),
+                   lambda: ask("SELECT count(*) FROM (SELECT FROM note FOR UPDATE) AS locked"),
+                   fencedb.unfenced()(update), session.owning("app", "a")(update)):
+        assert warnings("app", silent) == 0
+    assert [warnings("app", update, is_late=False), warnings("update", update),
+            warnings("delete", lambda: ask("WITH one AS (SELECT) DELETE FROM note")),
+            warnings("merge", lambda: ask("SET lock_timeout = 0; MERGE INTO note USING (SELECT)"
+                                          " AS one ON true WHEN MATCHED THEN DELETE"))
+            ] == [0, 1, 1, 1]
+
+
 def test_an_enclosing_block_fences_a_late_callback(db, stage, session):
     with refused(match="ZF003"), session.acquire("app", "outer"):
         with db.transaction.atomic(), session.acquire("app", "a"):

@@ -5,8 +5,10 @@ look at the alias."""
 from __future__ import annotations
 
 import inspect
+import re
 import sys
 from contextlib import contextmanager, nullcontext
+from contextvars import ContextVar
 from functools import lru_cache, partial, wraps
 from importlib import import_module
 from typing import Any, Callable, Iterator
@@ -15,8 +17,9 @@ from .._connection import statements as sql
 from .._current import also_within, scopes, unfenced
 from .._errors import FenceError, SetupError
 from .._lease.session_state import all_sessions
+from .._logger import warn_once
 from .._runtime import run_blocking
-from .._transaction.control import COMMIT, ROLLBACK, STATEMENT
+from .._transaction.control import COMMIT, ROLLBACK, STATEMENT, statements_in, text_of
 from .._transaction.watched_connection import MOST_CLASSES
 from .assert_statement import HookedCall, through_hook
 from .connection_state import HookedConnection, require_names
@@ -26,6 +29,9 @@ from .pipeline_psycopg import can_pipeline, is_original
 
 aliases: dict[str, bool] = {}  # Each hooked alias has its require_owner here.
 Own = Callable[..., Any]  # This is Django's method, bound to its object.
+# It is set while a callback of on_commit runs without the block in which it was registered.
+outlasted_block: ContextVar[Block | None] = ContextVar("fencedb_outlasted_block", default=None)
+OVERWRITE = re.compile(r"(UPDATE|DELETE|MERGE)\b", re.I)
 
 
 class DjangoConnection(HookedConnection):
@@ -64,8 +70,21 @@ def state_of(wrapper: Any) -> HookedConnection:
 
 def execute(cursor: Any, own: partial[Any], query: Any, *rest: Any) -> Any:
     cursor.db.validate_no_broken_transaction()  # Its error is clearer than the assertion's.
-    return through_hook(state_of(cursor.db), query, partial(own, query, *rest), cursor.cursor,
-                        own.func)
+    result = through_hook(state_of(cursor.db), query, partial(own, query, *rest), cursor.cursor,
+                          own.func)
+    if (block := outlasted_block.get()) and not scopes.get():
+        warn_if_it_overwrites(block, cursor, query)
+    return result
+
+
+def warn_if_it_overwrites(block: Block, cursor: Any, query: Any) -> None:
+    """An INSERT stays silent, because callbacks queue their tasks that way."""
+    tag = getattr(cursor.cursor, "statusmessage", None) or ""  # It tells what follows a WITH.
+    if any(map(OVERWRITE.match, [tag, *statements_in(text_of(query, cursor.db.connection))])):
+        warn_once("an on_commit callback has updated or deleted rows after its block in namespace"
+                  f" '{block.ownership.lease.name[0]}' had ended, so it can overwrite the key's"
+                  " next owner",
+                  "write in the transaction, take the key again, or use fencedb.unfenced()")
 
 
 def call(cursor: Any, own: Own, *arguments: Any, **options: Any) -> Any:
@@ -156,8 +175,12 @@ class Callback:
         # A lost owner stays refused, and so does a task or a thread that has outlived its block.
         outlasted = [one for one in self._open
                      if one.ended and not one.ownership.lease.lost and one not in scopes.get()]
-        with also_within(tuple(one for one in self._scopes if one not in outlasted)):
-            return self.__wrapped__()
+        token = outlasted_block.set(outlasted[-1] if outlasted else outlasted_block.get())
+        try:
+            with also_within(tuple(one for one in self._scopes if one not in outlasted)):
+                return self.__wrapped__()
+        finally:
+            outlasted_block.reset(token)
 
     def __getattr__(self, name: str) -> Any:
         """Django logs the name of a callback that fails, and a partial has only its text. To take
