@@ -12,6 +12,8 @@ const { refusalFor } = require('./current_block');
 /** @import { HookedConnection } from './connection_state' */
 /** @import { Block } from './current_block' */
 
+const UNIQUE_VIOLATION = '23505';
+
 /**
  * docs/internals/hooks.md draws these states. Only the methods of HookedTransaction change them.
  * - `unasserted`: the assertion has not been answered yet.
@@ -164,18 +166,34 @@ class HookedTransaction {
 
   /** Gives the savepoint itself, unless it is older than the assertion. @param {string} [name] */
   #dropSavepointsAfter(name) {
-    this.#savepoints.length = this.#savepoints.map((one) => one.name).lastIndexOf(name) + 1;
-    return this.#savepoints.at(-1);
+    const savepoints = this.#savepoints;
+    while (savepoints.length > 0 && savepoints.at(-1)?.name !== name) savepoints.pop();
+    return savepoints.at(-1);
   }
 
   giveUp() { this.#isGivenUp = true; }
 
   /** @typedef {(sql: Sql, values: unknown[]) => Promise<{rows: any[][]}>} Ask */
 
+  /** A first statement that violates a constraint is the usual way to learn that a row exists. */
+  get #isLoneViolation() { return this.#statements === 1 && this.#firstError.startsWith('23'); }
+
+  /** Only a duplicate suggests that the job's row is stored already. */
+  #noteViolation() {
+    if (this.#isLoneViolation && this.#firstError !== UNIQUE_VIOLATION) {
+      this.#steps?.noteViolation(this.#firstError);
+    }
+  }
+
+  /** @param {boolean} hasWritten */
+  #noteCommit(hasWritten) {
+    this.#steps?.noteCommit(this.#step, this.#earlier, hasWritten);
+    if (this.#changedRows) this.#steps?.forgetViolation(this.#earlier);
+  }
+
   /** Whether it has tried to write. Its locks tell if no command tag has. @param {Ask} ask */
   async #hasWritten(ask = this.#connection.send) {
-    // A first statement that violates a constraint is the usual way to find out that a row exists.
-    if (this.#statements === 1 && this.#firstError.startsWith('23')) return false;
+    if (this.#isLoneViolation) return false;
     // An aborted transaction has lost the locks that would tell.
     return this.#changedRows || this.#connection.status !== 'T'
       || isTrue((await ask(SQL.hasWritten, [this.#pid])).rows[0][0]);
@@ -194,6 +212,7 @@ class HookedTransaction {
   async decidesJob(ask) {
     if (this.#isEnding) return true;
     if (this.#connection.status !== 'E') return await this.#hasWritten(ask) || this.#isEnding;
+    this.#noteViolation();
     if (await this.#hasWritten(ask)) this.#fail();
     return false;
   }
@@ -203,7 +222,7 @@ class HookedTransaction {
     const { steps } = this.ownership;
     const canCommit = !this.#isEnding && this.#connection.status === 'T';
     if (!steps || !canCommit) throw notDone(WHY_NOT.leftOpen);
-    this.#steps?.noteCommit(this.#step, this.#earlier, true);
+    this.#noteCommit(true);
     const verdict = verdictOf(steps, this.#changedRows);
     // The application may have called `finish` in this transaction, which only its commit shows.
     if (!verdict.mayMark && !steps.needsFinish) throw notDone(verdict.whyNot);
@@ -234,7 +253,7 @@ class HookedTransaction {
   afterCommit() {
     const { steps } = this.ownership;
     if (steps && this.#verdict) logDone(steps, this.#verdict);
-    this.#steps?.noteCommit(this.#step, this.#earlier, this.#makesUp);
+    this.#noteCommit(this.#makesUp);
     if (this.#changedRows) this.#steps?.noteCommittedWrite();
   }
 
@@ -243,6 +262,7 @@ class HookedTransaction {
     this.#dropMark();
     this.#enter('rolling-back');
     if (!steps) return;
+    this.#noteViolation();
     // The question costs a round trip, and one more plain rollback would not change the verdict.
     const addsNothing = steps.hasFailed && this.ownership.hooked.size === 1
       && !this.#error && !this.#isGivenUp;

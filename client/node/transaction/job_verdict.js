@@ -16,12 +16,12 @@ const ONLY_ASK = ['failed'];
 
 const WHY_NOT = {
   finish: 'the transaction given to finish was rolled back, or there was none; after a rollback,'
-    + " and after using owner.assertion, call owner.finish(transaction) in the job's last one",
+    + " and after using owner.assertion, call owner.finish(transaction) in the job's main one",
   leftOpen: 'a transaction or statement of the job is still open; end it before the work returns',
   givenUp: 'a client was released or closed inside a transaction that had written; commit first',
   lastTransaction: 'its last transaction was rolled back or is still open, or the server has'
-    + ' crashed; with transaction, assertOn and wrap, call owner.finish(transaction) in the one'
-    + ' that should decide the job',
+    + ' crashed; with transaction, assertOn and wrap, call owner.finish(transaction) first in the'
+    + ' one that should decide the job',
 };
 
 /** @type {(failure: Failure) => string} */
@@ -47,7 +47,7 @@ function verdictOf(steps, marksWithWrite = false) {
       + ' committed a change; to count it as done regardless, call owner.finish(transaction) in a'
       + ' transaction that commits');
   }
-  return { mayMark: true, whyNot: WHY_NOT.lastTransaction, forgiven: failure };
+  return { mayMark: true, whyNot: WHY_NOT.lastTransaction, forgiven: steps.violation ?? failure };
 }
 
 /**
@@ -64,7 +64,7 @@ const notDone = (reason) => new FenceError(`the tick is not done, because ${reas
 function logDone({ job }, { forgiven }) {
   if (!forgiven) return;
   job.lease.session.logger.warn('done-despite-failure', `reports that ${job} is done, although`
-    + ` ${describe(forgiven)} after its last committed write`,
+    + ` ${describe(forgiven)} and the hook has seen no later write commit`,
   { subject: job.lease, error: { code: forgiven.sqlState } });
 }
 

@@ -1,6 +1,7 @@
 """Cases for a job's verdict that are too many to write out, in the notation of cases.txt.
 
-FENCE_JOB_SEEDS=100-199 plays other random jobs than those of the gate."""
+FENCE_JOB_SEEDS=100-199 plays other random jobs than those of the gate, and FENCE_JOB_FAILURES=20000
+makes the jobs that catch many failures longer."""
 import itertools
 import os
 import random
@@ -24,6 +25,26 @@ def billing(bad):
         lines += ["transaction" + " => 22012" * fails, f"  write {10 * bad + customer}",
                   *[f"  {ERRORS['22012']}"] * fails]
     return [f"job {key}", *indented(lines), f"skipped {key}", f"skipped {key}"]
+
+
+def many_failures(count):
+    """The second job leaves its savepoints unreleased, as SQLAlchemy and Knex do."""
+    return f"""\
+job a
+  write 0
+  level {count // 2}
+    {ERRORS['22012']} => 22012
+    transaction => failed
+      write 1
+      fail
+job b
+  transaction
+    level {count}
+      sql SAVEPOINT s
+      {ERRORS['22012']} => 22012
+      sql ROLLBACK TO s
+done a
+done b""".splitlines()
 
 
 @dataclass
@@ -116,6 +137,8 @@ def cases():
     found = {"a_job_bills_each_customer_once_wherever_the_bad_one_stands": [
         *(line for bad in range(5) for line in billing(bad)),
         "stored " + " ".join(map(str, billed))]}
+    found["a_job_costs_no_more_after_many_failures"] = many_failures(
+        int(os.environ.get("FENCE_JOB_FAILURES", 400)))
     for seed in range(int(first), int(last or first) + 1):
         found[f"random_jobs_end_as_the_manual_says_with_seed_{seed}"] = RandomJobs(seed).lines()
     return "\n".join(line for name, lines in found.items() for line in [name, *indented(lines)])

@@ -2,6 +2,8 @@
 import asyncio
 import contextlib
 import functools
+import gc
+import sys
 import time
 
 import pytest
@@ -139,6 +141,26 @@ class Player:
         while time.monotonic() < end:
             await self.play(step.steps)
             await asyncio.sleep(0.05)
+
+    async def level(self, step):
+        """It counts the client's lines that run, and the objects that stay."""
+        def trace(frame, event, _):
+            lines[-1] += event == "line"
+            return trace if "/fencedb/" in frame.f_code.co_filename else None
+
+        lines, objects, part = [], [], step.steps * (int(step.text) // 20)
+        for number in range(20):
+            if is_counted := number in (0, 19):
+                lines.append(0)
+                sys.settrace(trace)
+            try:
+                await self.play(part)
+            finally:
+                sys.settrace(None)
+            if is_counted:
+                gc.collect()
+                objects.append(len(gc.get_objects()))
+        assert 0 < lines[1] <= lines[0] * 1.05 and objects[1] < objects[0] + 2000
 
 
 @pytest.mark.parametrize("case, framework, engine", list(combinations(

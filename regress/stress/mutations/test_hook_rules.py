@@ -13,8 +13,8 @@ PIPELINE = "_hook/pipeline_psycopg.py"
 VERDICT, PERIODIC = "python/test_job_verdict.py", "python/test_periodic.py"
 # rule: (file, what stands there, what is put in its place, the test)
 RULES = {
-    "assertion": (CALL, "for ownership in self.unasserted():\n            connection.add",
-                  "for ownership in []:\n            connection.add",
+    "assertion": (CALL, "for ownership in self.unasserted():\n            transaction =",
+                  "for ownership in []:\n            transaction =",
                   ("python/test_current_owner.py", "an_autocommit and asyncpg")),
     "pipelined assertion": (PIPELINE, "on_row in self.assertions:", "on_row in []:",
                             shared("an_autocommit")),
@@ -38,8 +38,8 @@ RULES = {
     "an undone write": (STATE, "_, self._has_changed_rows = self._savepoints[-1]", "pass",
                         shared("with_seed")),
     "row count": ("_hook/changed_rows.py", "<= 0:", "< -1:", shared("with_seed")),
-    "the hook's failures only": ("_transaction/job_steps.py", "Step(Result.FAILED)",
-                                 "Step(Result.FORGIVABLE)", (VERDICT, "the_other_ways")),
+    "the hook's failures only": ("_transaction/job_steps.py", "fail(Result.FAILED)",
+                                 "fail(Result.FORGIVABLE)", (VERDICT, "the_other_ways")),
     "left open": (STATE, "self._failure = Result.FAILED", "pass", (VERDICT, "given_up")),
     "mark": ("_hook/end_of_block.py", "not isinstance(transaction, HookedTransaction):\n"
              "            await mark_now(ownership, job, transaction)",

@@ -38,7 +38,7 @@ RULES = {
     "ended block": (BLOCK, "this.#hasEnded = true;", "", case("outlives_its_block")),
     "Prisma's turns": ("hook/adapter_prisma.js", "const context = storage.getStore();",
                        "const context = enclosing()[0]?.isProbe && enclosing();", program("mixed")),
-    "a read makes up for nothing": (STATE, "this.#earlier, this.#makesUp", "this.#earlier, true",
+    "a read makes up for nothing": (STATE, "#noteCommit(this.#makesUp)", "#noteCommit(true)",
                                     case("none_of_its_writes")),
     "a write forgives": (VERDICT, "!steps.hasCommittedWrite", "true", case("bills_each_customer")),
     "row count": ("hook/connection_state.js", " [1-9]/", " /", case("none_of_its_writes")),

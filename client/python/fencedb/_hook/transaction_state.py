@@ -19,6 +19,8 @@ from .._transaction.job_steps import JobSteps, Result, Step, as_text
 from .._transaction.job_verdict import mark, not_done, verdict, warn_of_failure
 from .._transaction.ownership import Ownership
 
+UNIQUE_VIOLATION = "23505"
+
 
 class State(Enum):
     UNASSERTED = auto()
@@ -157,15 +159,16 @@ class HookedTransaction(FencedTransaction):
         self._failure = Result.FORGIVABLE  # This is what a rollback of its writes means for a job.
         self._step = ""
         self._earlier: list[Step] = []  # These steps of the job had ended when this one began.
+        self._earlier_violation: Step | None = None
         self._replaces_earlier = True
         self._job_to_mark: JobSteps | None = None
-        ownership.hooked.add(self)
         self.lease.sleepers.append(self._cancel_if_lost)
+        ownership.hooked.add(self)
 
     @staticmethod
     def note_unasserted_error(ownership: Ownership, error: BaseException) -> None:
         if ownership.job:
-            ownership.job.add(Step(Result.FORGIVABLE, sqlstate=sqlstate(driver_error(error))))
+            ownership.job.fail(Result.FORGIVABLE, sqlstate(driver_error(error)))
 
     def assertion(self) -> tuple[sql.Sql, tuple[object, ...]]:
         """Returns the statement and its values. Give its row to `note_answer`."""
@@ -173,7 +176,7 @@ class HookedTransaction(FencedTransaction):
             raise self._in_another_database()
         if not (job := self.ownership.job):
             return sql.ASSERT_IF_WRITABLE, self.lease.me
-        self._earlier = job.steps()
+        self._earlier, self._earlier_violation = job.steps(), job.violation
         # The database is asked which steps are still open, and the hook has seen the others end.
         unseen = as_text(step for step in self._earlier if step.result is Result.UNSEEN)
         return sql.STEP_IF_WRITABLE, (*self.lease.me, unseen)
@@ -242,7 +245,17 @@ class HookedTransaction(FencedTransaction):
             (await run(sql.HAS_WRITTEN, self.pid))[0])
 
     def _note_failure(self, job: JobSteps) -> None:
-        job.add(Step(self._failure, sqlstate=self._error or ""))
+        job.fail(self._failure, self._error or "")
+
+    def _note_violation(self, job: JobSteps) -> None:
+        """Only a duplicate suggests that the job's row is stored already."""
+        if self._error != UNIQUE_VIOLATION:
+            job.violation = Step(Result.FORGIVABLE, sqlstate=self._error or "")
+
+    def _note_commit(self, job: JobSteps) -> None:
+        job.add(Step(Result.COMMITTED, self._step), replacing=self._earlier)
+        if self._has_changed_rows:
+            job.note_write(self._earlier_violation)
 
     def before_statement(self) -> None:
         self._statements += 1
@@ -264,15 +277,18 @@ class HookedTransaction(FencedTransaction):
         """Call if it is open when the job's work returns."""
         if self.connection.is_in_call():
             return True
-        if job.has_committed_write and self.connection.status() == INERROR:
-            if not self._is_lone_violation():
+        if self.connection.status() == INERROR:
+            if self._is_lone_violation():
+                self._note_violation(job)
+                return False
+            if job.has_committed_write:
                 self._note_failure(job)
-            return False
+                return False
         return await self._may_have_written(self.ownership.session.pool.ask) or self.is_ending()
 
     def take_mark(self, job: JobSteps) -> bool:
         """Makes its COMMIT mark the job as done. Returns False if the job cannot end that way."""
-        job.note_commit(self._step, self._earlier, self._has_changed_rows)
+        self._note_commit(job)
         self._job_to_mark = job
         return not (self.is_ending() or self.connection.status() == INERROR
                     or verdict(job).is_due())
@@ -296,6 +312,7 @@ class HookedTransaction(FencedTransaction):
         if not (job := self._undecided_job()):
             return
         if may_ask and self._is_lone_violation():  # An interruption always counts as a failure.
+            self._note_violation(job)
             return
         has_failed = True
         try:
@@ -319,7 +336,7 @@ class HookedTransaction(FencedTransaction):
             self._job_to_mark = None
             warn_of_failure(job, self.lease)
         elif (job := self._undecided_job()) and self._replaces_earlier:
-            job.note_commit(self._step, self._earlier, self._has_changed_rows)
+            self._note_commit(job)
 
     def after_unseen_end(self) -> None:
         if not (job := self._undecided_job()):

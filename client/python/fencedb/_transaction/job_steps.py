@@ -31,6 +31,8 @@ class JobSteps(Job):
         self._steps: dict[Step, None] = {}
         self.has_called_finish = False  # That transaction may still roll back.
         self.has_committed_write = False  # A hook has seen a changed row commit.
+        # A first statement has violated a constraint, and no write has followed. It only warns.
+        self.violation: Step | None = None
 
     def steps(self) -> list[Step]:
         return list(self._steps.copy())
@@ -39,6 +41,13 @@ class JobSteps(Job):
         self._steps[step] = None
         for earlier in replacing:
             self._steps.pop(earlier, None)
+
+    def fail(self, result: Result, sqlstate: str = "") -> None:
+        """Replaces the earlier failures of that kind, so that the record does not grow. The step is
+        a new object, or a transaction that began before this failure would make up for it."""
+        earlier = [step for step in self.steps() if step.result is result]
+        sqlstate = sqlstate or (earlier[-1].sqlstate if earlier else "")
+        self.add(Step(result, sqlstate=sqlstate), replacing=earlier)
 
     def has(self, result: Result) -> bool:
         return any(step.result is result for step in self.steps())
@@ -52,14 +61,15 @@ class JobSteps(Job):
         harmless = {Result.COMMITTED, *[Result.FORGIVABLE] * self.has_committed_write}
         return bool(self.results_of(steps) - harmless)
 
-    def note_commit(self, text: str, replacing: list[Step], has_changed_rows: bool) -> None:
-        self.add(Step(Result.COMMITTED, text), replacing)
-        if has_changed_rows:
-            self.has_committed_write = True
+    def note_write(self, earlier_violation: Step | None) -> None:
+        """Call when changed rows have committed, with the violation from before their assertion."""
+        self.has_committed_write = True
+        if self.violation is earlier_violation:
+            self.violation = None
 
     def attempt(self) -> None:
         """Call when a transaction is begun, which counts as failed until it has taken a step."""
-        self.add(Step(Result.FAILED))
+        self.fail(Result.FAILED)
 
     async def take_step(self, run: Run, me: tuple[Any, ...]) -> int:
         """Asserts the key, and returns PostgreSQL's ID of the transaction."""

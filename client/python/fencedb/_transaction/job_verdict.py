@@ -9,7 +9,7 @@ from .._errors import FenceError
 from .._lease.job import FAILED
 from .._lease.states import Lease
 from .._logger import describe
-from .job_steps import JobSteps, Result, as_text
+from .job_steps import JobSteps, Result, Step, as_text
 
 
 class Verdict(Enum):
@@ -31,7 +31,7 @@ def verdict(job: JobSteps) -> Verdict:
     if job.has(Result.FAILED):
         return Verdict.DUE_BY_LAST_TRANSACTION
     if not job.has(Result.FORGIVABLE):
-        return Verdict.DONE
+        return Verdict.DONE_DESPITE_FAILURE if job.violation else Verdict.DONE
     if job.has_committed_write:
         return Verdict.DONE_DESPITE_FAILURE
     return Verdict.DUE_WITHOUT_COMMITTED_WRITE
@@ -46,8 +46,8 @@ async def mark(job: JobSteps, lease: Lease, run: Run) -> bool:
     return await job.calls.finish(run, lease.me, as_text(steps))
 
 
-def caught_failure(job: JobSteps) -> str:
-    code = next((step.sqlstate for step in reversed(job.steps()) if step.sqlstate), "")
+def caught_failure(steps: list[Step]) -> str:
+    code = next((step.sqlstate for step in reversed(steps) if step.sqlstate), "")
     return f"a transaction failed with {code}" if code else "a transaction was rolled back"
 
 
@@ -55,18 +55,19 @@ def warn_of_failure(job: JobSteps, lease: Lease) -> None:
     """Call when the run is done."""
     if verdict(job) is Verdict.DONE_DESPITE_FAILURE:
         lease.log(logging.WARNING, "done-despite-failure",
-                  "%s of %s is done, although %s after its last committed write",
-                  job.calls.describe(), describe(*lease.name), caught_failure(job))
+                  "%s of %s is done, although %s and the hook has seen no later write commit",
+                  job.calls.describe(), describe(*lease.name),
+                  caught_failure([job.violation] if job.violation else job.steps()))
 
 
 def not_done(job: JobSteps) -> FenceError:
     if (found := verdict(job)) is Verdict.DONE_IF_FINISH_COMMITTED:
         why = "the transaction given to finish was rolled back; a retry must call finish again"
     elif found is Verdict.DUE_WITHOUT_COMMITTED_WRITE:
-        why = (f"{caught_failure(job)}, and the hook has seen no write of the job commit; commit"
-               " its writes before the work returns, or call finish if the job needs none")
+        why = (f"{caught_failure(job.steps())}, and the hook has seen no write of the job commit;"
+               " commit its writes before the work returns, or call finish if the job needs none")
     else:
         why = ("a transaction of the job is still open or was rolled back, perhaps after an ignored"
                " error, or the server has crashed since; commit the job's last transaction, or call"
-               " finish in the one that completes the job")
+               " finish first in the one that completes the job")
     return FenceError(f"{job.calls.describe()} is not done, because {why}")

@@ -3,6 +3,8 @@ package fencedb;
 import com.google.gson.JsonArray;
 import com.google.gson.JsonElement;
 import com.google.gson.JsonObject;
+import com.sun.management.ThreadMXBean;
+import java.lang.management.ManagementFactory;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Savepoint;
@@ -78,6 +80,7 @@ final class Cases extends Player {
       case "notice" -> same(true, lease(text).verify() != null);
       case "trips" -> trips(text, inner);
       case "for_leases" -> repeat(shortLease.multipliedBy(Long.parseLong(text)), inner);
+      case "level" -> level(Integer.parseInt(text), inner);
       case "assert_no_open_transaction" -> ask(verb);
       default -> ask(verb, text);
     }
@@ -178,6 +181,20 @@ final class Cases extends Player {
     lastTrips = ask("proxy", "trips").getAsInt() - before;
     if (lastTrips < Integer.signum(most) || lastTrips > most) {
       throw new AssertionError(lastTrips + " round trips instead of " + most);
+    }
+  }
+
+  /** It counts the bytes that this thread allocates. */
+  private static void level(int count, Fence.Action<Exception> inner) throws Exception {
+    var threads = (ThreadMXBean) ManagementFactory.getThreadMXBean();
+    long[] bytes = new long[20];
+    for (int done = 0; done < count; done++) {
+      long before = threads.getCurrentThreadAllocatedBytes();
+      inner.run();
+      bytes[done * 20 / count] += threads.getCurrentThreadAllocatedBytes() - before;
+    }
+    if (bytes[19] <= 0 || bytes[19] > bytes[0] * 1.5) {
+      throw new AssertionError(bytes[0] + " bytes, and then " + bytes[19]);
     }
   }
 

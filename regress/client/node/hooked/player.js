@@ -2,6 +2,7 @@
 // Plays the cases of ../../current_owner/cases.txt. It reads each as a line of JSON, and writes a
 // line with "> " for each step that the test must do, and one for its result.
 const assert = require('node:assert/strict');
+const inspector = require('node:inspector/promises');
 const { createInterface } = require('node:readline');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { inspect } = require('node:util');
@@ -21,6 +22,19 @@ const wordsFor = (error) => ['error', error.code, error.originalCode,
   error instanceof Refused && 'refused', error.message === 'failed' && 'failed',
   /is not done/.test(error.message) && 'not_done',
   /was rolled back after/.test(error.message) && 'rolled_back'];
+
+/** Counts the calls of the client's functions. */
+async function callsIn(work) {
+  const profiler = new inspector.Session();
+  profiler.connect();
+  await profiler.post('Profiler.enable');
+  await profiler.post('Profiler.startPreciseCoverage', { callCount: true });
+  await work();
+  const { result } = await profiler.post('Profiler.takePreciseCoverage');
+  profiler.disconnect();
+  return result.filter(({ url }) => url.includes('/fencedb/'))
+    .flatMap((file) => file.functions).reduce((sum, { ranges }) => sum + ranges[0].count, 0);
+}
 
 async function playCase({ library, where, port, steps, shortLease }) {
   const app = await libraries[library]({ ...where, port }), sessions = {}, owners = {};
@@ -76,6 +90,15 @@ async function playCase({ library, where, port, steps, shortLease }) {
       for (const end = Date.now() + count * shortLease; Date.now() < end; await sleep(50)) {
         await inner();
       }
+    },
+    async level(count, inner) {
+      const repeat = async (parts) => {
+        for (let left = parts * count / 20; left > 0; left -= 1) await inner();
+      };
+      const first = await callsIn(() => repeat(1));
+      await repeat(18);
+      const last = await callsIn(() => repeat(1));
+      assert.ok(last > 0 && last <= first * 1.05, `${first} calls, and then ${last}`);
     },
   };
 

@@ -1,7 +1,9 @@
 package fencedb;
 
 import fencedb.JobSteps.Finish;
+import fencedb.JobSteps.Violation;
 import java.sql.Connection;
+import java.util.Objects;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.jspecify.annotations.Nullable;
 
@@ -37,6 +39,7 @@ final class HookedStep {
       """;
 
   private static final String ASK_FOR_WRITE_LOCK = "SELECT 1 WHERE " + HOLDS_WRITE_LOCK;
+  private static final String UNIQUE_VIOLATION = "23505";
 
   private final Job job;
   private final Connection connection;
@@ -46,8 +49,8 @@ final class HookedStep {
   private volatile boolean isJobsOwn;
   // The work has changed rows, and no rollback to a savepoint has undone that.
   private volatile boolean hasWritten;
-  // The job had so many failures when its work last sent a statement here.
-  private volatile int failuresBefore;
+  // This was the job's record when its work last sent a statement here.
+  private volatile JobSteps before = JobSteps.NONE;
 
   // The server answers these two with the COMMIT.
   private boolean holdsWriteLock;
@@ -77,7 +80,7 @@ final class HookedStep {
   void count(int count) {
     statements += count;
     if (count > 0 && isUsedByWork()) {
-      failuresBefore = job.steps().failures();
+      before = job.steps();
     }
   }
 
@@ -113,7 +116,10 @@ final class HookedStep {
 
   private JobSteps afterCommit(JobSteps steps, boolean withWriteLock) {
     JobSteps after = hasWritten ? steps.withWrite() : steps;
-    after = hasWritten || withWriteLock ? after.withMadeUp(failuresBefore) : after;
+    after = hasWritten || withWriteLock ? after.withMadeUp(before.failures()) : after;
+    if (hasWritten && Objects.equals(after.violation(), before.violation())) {
+      after = after.withViolation(null);
+    }
     return isJobsOwn ? after.with(Finish.COMMITTED) : after;
   }
 
@@ -160,6 +166,9 @@ final class HookedStep {
     if (losesWrite) {
       String sqlState = error == null ? "" : error.sqlState;
       job.note(isSeenByWork ? steps -> steps.withFailure(sqlState) : JobSteps::withAbandoned);
+    } else if (error != null && !error.sqlState.equals(UNIQUE_VIOLATION)) {
+      // Only a duplicate suggests that the job's row is stored already.
+      job.note(steps -> steps.withViolation(new Violation(error.sqlState)));
     }
   }
 

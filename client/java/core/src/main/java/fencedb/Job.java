@@ -1,6 +1,7 @@
 package fencedb;
 
 import fencedb.JobSteps.Finish;
+import fencedb.JobSteps.Violation;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.SQLException;
@@ -123,17 +124,19 @@ final class Job {
       log.warn("not-done", "has not marked " + description + ": " + e.getMessage());
     }
     if (isMarked() && verdict == JobVerdict.DONE_DESPITE_FAILURE) {
+      Violation violation = steps().violation();
       log.warn(
           "done-despite-failure",
-          "notes that %s is done, although a transaction %s after its last committed write"
-              .formatted(description, lastFailure()));
+          "notes that %s is done, although %s and the hook has seen no later write commit"
+              .formatted(
+                  description,
+                  failure(violation == null ? steps().sqlState() : violation.sqlState)));
     }
     state = State.ENDED;
   }
 
-  private String lastFailure() {
-    String sqlState = steps().sqlState();
-    return sqlState.isEmpty() ? "was rolled back" : "failed with " + sqlState;
+  private static String failure(String sqlState) {
+    return "a transaction " + (sqlState.isEmpty() ? "was rolled back" : "failed with " + sqlState);
   }
 
   private void mark(JobVerdict verdict) {
@@ -141,8 +144,8 @@ final class Job {
     if (!verdict.isDone()) {
       String detail =
           verdict == JobVerdict.NO_WRITE_COMMITTED
-              ? "; a transaction "
-                  + lastFailure()
+              ? "; "
+                  + failure(steps().sqlState())
                   + "; if the job is done all the same, call finish in a transaction that commits"
               : "";
       throw new FenceException(

@@ -32,8 +32,9 @@ enum JobVerdict {
    * @param open the job's writable transactions that have not ended
    */
   static JobVerdict of(JobSteps steps, List<OpenStep> open) {
+    JobVerdict done = steps.hasFailed() || steps.violation() != null ? DONE_DESPITE_FAILURE : DONE;
     if (steps.finish() == Finish.COMMITTED) {
-      return steps.hasFailed() ? DONE_DESPITE_FAILURE : DONE;
+      return done;
     } else if (open.size() > 1) {
       return SEVERAL_OPEN;
     } else if (open.size() == 1) {
@@ -44,11 +45,11 @@ enum JobVerdict {
     } else if (steps.finish() == Finish.AT_COMMIT) {
       return OWN_TRANSACTION_NOT_COMMITTED;
     } else if (!steps.hasFailed()) {
-      return DONE;
+      return done;
     } else if (steps.hasAbandoned()) {
       return WRITE_ABANDONED;
     }
-    return steps.hasWritten() ? DONE_DESPITE_FAILURE : NO_WRITE_COMMITTED;
+    return steps.hasWritten() ? done : NO_WRITE_COMMITTED;
   }
 
   /** Decides for a job that has no open transaction. */
