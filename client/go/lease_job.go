@@ -150,16 +150,17 @@ func (o *Owner) notDone(explicit bool, errs ...error) error {
 		}
 	}
 	reason := "one of its transactions was rolled back or is still open, or the server has crashed;" +
-		" to let one transaction decide whether the job is done, call Owner.Finish in it"
+		" to let one transaction decide whether the job is done, call Owner.Finish first in it"
 	if explicit {
 		reason = "no transaction that was given to Finish or FinishWith has committed"
 	}
 	return failure(nil, "the job %v is not done, because %s", o.name, reason)
 }
 
-// Finish asserts the key and marks the run of Once as done, in the job's last transaction. So the
-// job's rows and the mark are stored together or not at all. Its errors are those of Assert. Once
-// then fails unless such a transaction commits, so a retry must call Finish again.
+// Finish asserts the key and marks the run of Once as done, if the job's main transaction commits.
+// Call it first in that transaction, and return the transaction's error from the job. Its errors
+// are those of Assert. Once then fails unless such a transaction commits, so a retry must call
+// Finish again.
 func (o *Owner) Finish(ctx context.Context, tx *sql.Tx) error {
 	if o.job == nil {
 		return errNoJob

@@ -695,8 +695,9 @@ export class Owner<Db = any> {
 
   /**
    * Asserts the key as `Owner.assertOn` does, and marks the tick of `Session.once` as done if this
-   * transaction commits.
-   * @param db The job's last transaction. The `db` of `Owner.transaction` is accepted too.
+   * transaction commits. Call it first in the transaction, and let that transaction's error leave
+   * the job.
+   * @param db The job's main transaction. The `db` of `Owner.transaction` is accepted too.
    */
   finish(db: OpenTransaction): Promise<void> | void;
 

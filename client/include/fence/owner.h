@@ -76,8 +76,8 @@ class Owner {
   void transact(const Work& work) const { log().transact(work); }
 
   // Records the run of Session::once or Session::acquire_if_due as done, if this transaction
-  // commits. Call it inside the job's last transact(). Throws ProgrammingError for an owner that
-  // has no schedule.
+  // commits. Call it first in the job's main transact(), and let that transaction's exception leave
+  // the job. Throws ProgrammingError for an owner that has no schedule.
   void finish(Transaction& transaction) const;
   // The same, in a new transaction.
   void finish() const;

@@ -263,9 +263,10 @@ class Owner(Base, Generic[Connection]):
 
     def finish(self, connection: object) -> None:
         """Asserts the key, and marks the run of `Session.once` as done if this transaction commits.
+        Call it first in the transaction, and let that transaction's error leave the job.
 
         Args:
-            connection: Has the job's last transaction open. `Owner.assert_on` lists the types.
+            connection: Has the job's main transaction open. `Owner.assert_on` lists the types.
         """
         run_blocking(finish_on(self._ownership, connection))
 

@@ -44,6 +44,9 @@ ON_EVERY_ENGINE = {
     "it outlasts the job and rolls back": (f"{A} end rollback:a", "ran", OPEN, 0),
     "an own one is ended early": ("own[ insert:o restart:o ]", "other", OPEN, 0),
     "an own one is left open": ("own-open", "other", OPEN, 0),
+    "finish comes first": ("own[ insert:o ] own[ finish:o insert:o ]", "ran", DONE, 2),
+    "finish comes first, and its failure is caught between other writes": (
+        "own[ insert:o ] own[ finish:o insert:o fail ] own[ insert:o ]", "other", OPEN, 2),
     "a failure follows finish": ("own[ insert:o finish:o ] own[ insert:o fail ]", "ran", DONE, 1),
     "a loss follows finish": ("own[ insert:o finish:o ] pause own[ insert:o ]", "ran", DONE, 1),
     "finish rolls back": ("own[ insert:o finish:o fail ] own[ insert:o ]", "other", OPEN, 1),
@@ -58,6 +61,8 @@ ON_EVERY_ENGINE = {
 ON_POSTGRESQL = {
     "an error is swallowed": (f"{A} spoil:a commit:a", "other", OPEN, 0),
     "an error is swallowed in an own one": ("own[ insert:o spoil:o ]", "other", OPEN, 0),
+    "an error is swallowed after finish": (
+        "own[ insert:o ] own[ finish:o spoil:o ] own[ insert:o ]", "other", OPEN, 2),
     "two are left open": (f"{A} {B} end rollback:a rollback:b", "other", OPEN, 0),
     "two overlap and commit": (f"{A} {B} commit:b commit:a", "ran", DONE, 2),
     "two overlap, and the outer rolls back": (f"{A} {B} commit:b rollback:a", "other", OPEN, 1),

@@ -69,7 +69,8 @@ public final class Owner {
 
   /**
    * Marks this job as done in the connection's transaction, so that the mark commits or rolls back
-   * with the job's writes. After this call, the end of the work no longer marks the job.
+   * with the job's writes. After this call, the end of the work no longer marks the job. So call it
+   * first in the job's main transaction, and let that transaction's exception leave the job.
    *
    * @param connection a connection from {@link Fence#followOwner}, not in autocommit mode
    * @throws SQLException if the statement fails; its cause is {@link Refused} if the key is lost
