@@ -13,7 +13,8 @@ enum JobVerdict {
   AWAITS_COMMIT(""),
   SEVERAL_OPEN("it has left several transactions open; end them inside the job"),
   FINISH_NOT_COMMITTED("the transaction that called finish has not committed"),
-  OWN_TRANSACTION_NOT_COMMITTED("its own transaction has not committed"),
+  OWN_TRANSACTION_NOT_COMMITTED(
+      "its own transaction has not committed; a job that only reads needs no setRollbackOnly"),
   WRITE_ABANDONED(
       "it left a transaction that wrote open, or closed its connection, and that transaction has"
           + " not committed"),
