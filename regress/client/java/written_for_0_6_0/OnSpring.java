@@ -17,6 +17,9 @@ import fencedb.Key;
 import fencedb.spring.FenceAutoConfiguration;
 import fencedb.spring.FenceLockProvider;
 import fencedb.spring.Fenced;
+import jakarta.persistence.ElementCollection;
+import jakarta.persistence.Entity;
+import jakarta.persistence.Id;
 import java.time.Duration;
 import java.time.Instant;
 import java.time.temporal.ChronoUnit;
@@ -39,11 +42,15 @@ import org.springframework.context.annotation.Import;
 import org.springframework.context.annotation.Primary;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.support.JdbcTransactionManager;
+import org.springframework.orm.jpa.EntityManagerHolder;
+import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
+import org.springframework.orm.jpa.vendor.HibernateJpaVendorAdapter;
 import org.springframework.scheduling.annotation.Async;
 import org.springframework.scheduling.annotation.EnableAsync;
 import org.springframework.scheduling.annotation.Scheduled;
 import org.springframework.transaction.annotation.EnableTransactionManagement;
 import org.springframework.transaction.annotation.Transactional;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 import written_for_0_6_0.Checks.Step;
 
 /**
@@ -58,6 +65,12 @@ class OnSpring {
   private static final Duration HOUR = Duration.ofHours(1);
 
   public record Order(int id) {}
+
+  @Entity(name = "cart")
+  static class Cart {
+    @Id int id;
+    @ElementCollection List<String> items;
+  }
 
   static class Shop {
     private final JdbcTemplate jdbc;
@@ -136,6 +149,7 @@ class OnSpring {
       Shop shop = context.getBean(Shop.class);
       own(shop);
       contend(shop, rival);
+      keepAList(shop, context.getBean(DataSource.class));
       lock(shop, context.getBean(Fence.class), rival);
     }
     try (var context = start("fence.lease=500ms")) {
@@ -196,6 +210,25 @@ class OnSpring {
           }
         });
     same(2L, epoch.get(1, TimeUnit.MINUTES));
+  }
+
+  private static void keepAList(Shop shop, DataSource source) throws Exception {
+    ask("CREATE TABLE cart AS SELECT 1 AS id");
+    ask("CREATE TABLE cart_items AS SELECT 1 AS cart_id, 'pen' AS items");
+    var jpa = new LocalContainerEntityManagerFactoryBean();
+    jpa.setDataSource(source);
+    jpa.setJpaVendorAdapter(new HibernateJpaVendorAdapter());
+    jpa.setPackagesToScan(Cart.class.getPackageName());
+    jpa.afterPropertiesSet();
+    try (var factory = jpa.getObject();
+        var view = factory.createEntityManager()) {
+      // Open-in-view binds its session like this.
+      TransactionSynchronizationManager.bindResource(factory, new EntityManagerHolder(view));
+      List<String> items = view.find(Cart.class, 1).items;
+      shop.ship(new Order(9), () -> {});
+      same(List.of("pen"), List.copyOf(items));
+      TransactionSynchronizationManager.unbindResource(factory);
+    }
   }
 
   private static void whileHeld(Key key, Step step) throws Exception {

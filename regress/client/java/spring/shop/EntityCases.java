@@ -12,7 +12,6 @@ import java.util.concurrent.Phaser;
 import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.stream.Stream;
-import org.hibernate.LazyInitializationException;
 import org.springframework.dao.OptimisticLockingFailureException;
 import shop.Cart.Coupon;
 import shop.Cart.Item;
@@ -41,6 +40,8 @@ final class EntityCases extends Cases {
     Admin.SQL.update(
         """
         DELETE FROM cart; INSERT INTO cart VALUES (1, 0, 'Oslo');
+        DELETE FROM cart_notes; INSERT INTO cart_notes VALUES (1, 'door', 'red');
+        DELETE FROM cart_wishes; INSERT INTO cart_wishes VALUES (1, 2);
         DELETE FROM item; INSERT INTO item VALUES (1, 1), (2, 1);
         DELETE FROM item_stops; INSERT INTO item_stops VALUES (1, 'Bern'), (1, 'Graz');
         DELETE FROM coupon; INSERT INTO coupon VALUES (1, 0, 0)
@@ -96,6 +97,72 @@ final class EntityCases extends Cases {
   }
 
   @Case
+  void unloadedAndUnchangedCollectionsAreKept() {
+    // The first change only moves a row, and the last one replaces the list that cascades.
+    for (String change :
+        List.of(
+            "UPDATE item_stops SET city = city WHERE city = 'Bern'",
+            "UPDATE cart SET total = 5",
+            "UPDATE item SET price = 0 WHERE id = 2")) {
+      Consumer<Carts> controller =
+          carts -> {
+            var unloaded = cart().coupons;
+            var notes = cart().extras.notes;
+            var stops = entities.find(Item.class, 1).stops;
+            var origin = entities.find(Item.class, 1).origin;
+            assertThat(notes).hasSize(1);
+            Admin.SQL.update(change);
+            carts.run(() -> {});
+            unloaded.add(entities.find(Coupon.class, 1));
+            notes.put("door", "blue");
+            stops.removeIf(stop -> stop.city.equals("Graz"));
+            inTransaction(() -> origin.city = "Rome");
+          };
+      assertThat(request(controller)).isEmpty();
+      String stored =
+          "SELECT concat_ws(' ', c.cart_id, notes, city) FROM coupon c, cart_notes, item_stops";
+      assertThat(Admin.ask(stored)).as(change).containsExactly("1 blue Bern");
+      assertThat(Admin.ask("SELECT city FROM item")).as(change).contains("Rome");
+    }
+  }
+
+  @Case
+  void anUnchangedEntityIsLeftAlone() {
+    request(
+        carts -> {
+          var address = cart().address;
+          cart().price = -1;
+          carts.run(() -> address.city = "Rome");
+          assertThat(cart().price).isEqualTo(-1);
+        });
+    assertThat(Admin.ask("SELECT city FROM cart")).containsExactly("Rome");
+  }
+
+  @Case
+  void eachKindOfChangeIsRefreshed() {
+    assertSees("UPDATE cart SET status = 'paid'", cart -> cart.status, "paid");
+    assertSees("UPDATE cart SET city = 'Rome'", cart -> cart.address.city, "Rome");
+    assertSees("UPDATE cart SET best_id = 2", cart -> cart.best != null, true);
+    assertSees(
+        "UPDATE cart_notes SET notes_key = 'gate'", cart -> cart.extras.notes.get("gate"), "red");
+    assertSees(
+        "UPDATE cart_notes SET notes = 'blue'", cart -> cart.extras.notes.get("door"), "blue");
+    assertSees("UPDATE item_stops SET city = 'Rome'", cart -> cart.items.get(0).stops.size(), 1);
+    assertSees("UPDATE item SET price = 3 - id", cart -> cart.items.get(0).id, 2);
+    assertSees("UPDATE item SET price = 4; UPDATE cart SET total = 1", cart -> cart.price, 8);
+    assertSees("UPDATE item SET price = 4", cart -> cart.wishes.contains(cart.items.get(1)), true);
+  }
+
+  private void assertSees(String change, Function<Cart, Object> getter, Object expected) {
+    request(
+        carts -> {
+          var unused = getter.apply(cart());
+          Admin.SQL.update(change);
+          carts.run(() -> assertThat(getter.apply(cart())).as(change).isEqualTo(expected));
+        });
+  }
+
+  @Case
   void aChangeToAReplacedCollectionFails() {
     assertChangeFails("Cart.items", cart -> cart.items, items -> items.add(new Item()));
   }
@@ -113,23 +180,13 @@ final class EntityCases extends Cases {
     request(
         carts -> {
           T held = getter.apply(cart());
+          Admin.SQL.update("INSERT INTO item VALUES (3, 1); DELETE FROM item_stops");
           carts.run(() -> {});
           change.accept(held);
           assertThatThrownBy(() -> inTransaction(() -> cart().total++))
               .hasStackTraceContaining(name + " would be lost");
         });
     assertThat(total()).isEqualTo("0");
-  }
-
-  @Case
-  void aReplacedLazyCollectionCannotBeUsed() {
-    request(
-        carts -> {
-          var held = cart().coupons;
-          carts.run(() -> {});
-          assertThatThrownBy(() -> held.add(new Coupon()))
-              .isInstanceOf(LazyInitializationException.class);
-        });
   }
 
   @Case
@@ -178,6 +235,11 @@ final class EntityCases extends Cases {
         () -> Admin.SQL.update("DELETE FROM item WHERE id = 2 AND cart_id = ?", cart().id),
         () -> cart().total++);
     assertThat(Admin.ask("SELECT id FROM item")).containsOnly("1");
+  }
+
+  @Case
+  void aLargeObjectGetsAWarning() {
+    assertWarns("large object", () -> inTransaction(() -> cart().scan = "text"), () -> {});
   }
 
   @Case

@@ -1,9 +1,16 @@
 package fencedb.spring;
 
+import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.Stream;
+import org.hibernate.CacheMode;
 import org.hibernate.Hibernate;
+import org.hibernate.HibernateException;
 import org.hibernate.collection.spi.PersistentCollection;
 import org.hibernate.engine.spi.CascadingActions;
 import org.hibernate.engine.spi.EntityEntry;
@@ -14,11 +21,12 @@ import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /**
- * A session of Hibernate that is open when a block begins, as under open-in-view. Its entities are
- * refreshed in place, because clearing it would detach those that the caller still uses.
+ * A session of Hibernate that is open when a block begins, as under open-in-view. Its changed
+ * entities are refreshed in place, because clearing it would detach those that the caller still
+ * uses.
  */
 final class CallersSession {
-  private static final int MAX_ENTITIES = 20; // Each costs two queries while the key is held.
+  private static final int MAX_ENTITIES = 20; // Each costs queries while the key is held.
 
   private record Loaded(Object entity, EntityEntry entry) {
     boolean isVersioned() {
@@ -30,6 +38,8 @@ final class CallersSession {
           .anyMatch(style -> style.doCascade(CascadingActions.REFRESH));
     }
   }
+
+  private record Compared(Loaded one, List<?> values, boolean isSame, KeptCollections kept) {}
 
   private final SessionImplementor session;
   private final List<Loaded> all;
@@ -74,14 +84,57 @@ final class CallersSession {
       return Optional.of("the session has unsaved changes");
     } else if (stale.size() < all.size() && stale.stream().anyMatch(Loaded::cascades)) {
       return Optional.of("that might cascade to an entity with a version");
-    } else if (stale.stream().anyMatch(this::isDeleted)) {
-      return Optional.of("the row of one has been deleted");
     }
-    var replaced = new ReplacedValues(session.getFactory());
-    stale.forEach(one -> replaced.remember(one.entity, one.entry.getPersister()));
-    replaced.checkAtEachFlush(session);
-    stale.forEach(one -> session.refresh(one.entity));
+    List<Compared> compared = new ArrayList<>();
+    // With a connection of its own, the second session could wait for a full pool.
+    try (var copies =
+        (SessionImplementor) session.sessionWithOptions().connection().openSession()) {
+      copies.setCacheMode(CacheMode.IGNORE);
+      copies.setDefaultReadOnly(true);
+      for (Loaded one : stale) {
+        EntityPersister persister = one.entry.getPersister();
+        Object copy = copies.immediateLoad(persister.getEntityName(), one.entry.getId());
+        if (copy == null) { // Its refresh would detach it, and a merge would then insert it again.
+          return Optional.of("the row of one has been deleted");
+        }
+        var comparison = new Comparison(session, copies);
+        Object[] values = persister.getValues(one.entity);
+        boolean isSame =
+            comparison.areSame(
+                one.entity, persister.getPropertyTypes(), values, persister.getValues(copy));
+        compared.add(new Compared(one, Arrays.asList(values), isSame, comparison.kept));
+      }
+    } catch (HibernateException e) {
+      if (e.getCause() instanceof SQLException cause && "25P01".equals(cause.getSQLState())) {
+        return Optional.of("one has a large object, which only a transaction can read");
+      }
+      throw e;
+    }
+    if (!compared.stream().allMatch(Compared::isSame)) {
+      refreshChanged(compared);
+    }
     return Optional.empty();
+  }
+
+  private void refreshChanged(List<Compared> compared) {
+    // Children come first, because their parent's @PostLoad may read them.
+    compared.sort(Comparator.comparing(each -> each.one.cascades()));
+    compared.stream().filter(each -> !each.isSame).forEach(this::refreshAlone);
+    compared.stream().filter(each -> each.kept.dropBroken()).forEach(this::refreshAlone);
+    var replaced = new ReplacedValues(session);
+    for (Compared each : compared) {
+      replaced.remember(each.one.entity, each.one.entry.getPersister(), each.values, each.isSame);
+    }
+    replaced.checkAtEachFlush();
+  }
+
+  /** Hibernate 6 would cascade the refresh, and so detach the collections of other entities. */
+  private void refreshAlone(Compared each) {
+    Object entity = each.one.entity;
+    String name = each.one.entry.getPersister().getEntityName();
+    var isFirst = new AtomicBoolean(true);
+    each.kept.hideDuring(
+        () -> session.asEventSource().refresh(name, entity, reached -> isFirst.getAndSet(false)));
   }
 
   /** This comes before isDirty, which in Hibernate 6 persists children that may be incomplete. */
@@ -99,10 +152,5 @@ final class CallersSession {
       }
     }
     return loaded != null && persister.findDirty(values, loaded, one.entity, session) != null;
-  }
-
-  /** A refresh that fails detaches the entity, and its parent might then insert it again. */
-  private boolean isDeleted(Loaded one) {
-    return one.entry.getPersister().getDatabaseSnapshot(one.entry.getId(), session) == null;
   }
 }

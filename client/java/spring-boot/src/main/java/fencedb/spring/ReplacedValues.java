@@ -3,10 +3,9 @@ package fencedb.spring;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.function.BooleanSupplier;
-import org.hibernate.Session;
 import org.hibernate.SessionEventListener;
 import org.hibernate.collection.spi.PersistentCollection;
-import org.hibernate.engine.spi.SessionFactoryImplementor;
+import org.hibernate.engine.spi.SessionImplementor;
 import org.hibernate.persister.entity.EntityPersister;
 import org.hibernate.type.CollectionType;
 import org.hibernate.type.CompositeType;
@@ -14,8 +13,9 @@ import org.hibernate.type.Type;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A refresh gives an entity new collections and other mutable values, but the caller may still hold
- * the old ones. Hibernate would ignore a change to those, so this fails the next flush instead.
+ * A refresh replaces an entity's changed collections and other mutable values, but the caller may
+ * still hold the old ones. Hibernate would ignore a change to those, so this fails the next flush
+ * instead.
  */
 @SuppressWarnings("serial") // Hibernate does not serialize a session's listeners.
 final class ReplacedValues implements SessionEventListener {
@@ -34,34 +34,47 @@ final class ReplacedValues implements SessionEventListener {
 
   private record Watch(Property property, BooleanSupplier isChanged) {}
 
-  private final SessionFactoryImplementor factory;
+  private final SessionImplementor session;
   private final List<Watch> watches = new ArrayList<>();
 
-  ReplacedValues(SessionFactoryImplementor factory) {
-    this.factory = factory;
+  ReplacedValues(SessionImplementor session) {
+    this.session = session;
   }
 
-  /** Remembers an entity's values before its refresh. */
-  void remember(Object entity, EntityPersister persister) {
-    Object[] values = persister.getValues(entity);
-    for (int i = 0; i < values.length; i++) {
-      watch(
-          new Property(entity, persister, i, values[i]),
-          persister.getPropertyTypes()[i],
-          values[i]);
+  /** Takes the values that an entity had before the refresh, and whether they were current. */
+  void remember(Object entity, EntityPersister persister, List<?> values, boolean wereCurrent) {
+    for (int i = 0; i < values.size(); i++) {
+      Object old = values.get(i);
+      Object now = persister.getValue(entity, i);
+      Type type = persister.getPropertyTypes()[i];
+      var property = new Property(entity, persister, i, old);
+      if (!property.isReplaced()) {
+        continue;
+      }
+      // Hibernate 7 also loads an unchanged entity again, if its parent cascades to it.
+      if (wereCurrent && isMutable(type, old) && isMutable(type, now) && type.isSame(old, now)) {
+        persister.setValue(entity, i, old);
+      } else {
+        watch(property, type, old);
+      }
     }
+  }
+
+  private static boolean isMutable(Type type, @Nullable Object value) {
+    return type.isMutable() && type.getReturnedClass().isInstance(value);
   }
 
   private void watch(Property property, Type type, @Nullable Object value) {
     if (type instanceof CollectionType plural && value instanceof PersistentCollection<?> many) {
       // Hibernate itself refuses any use of a replaced collection that was never loaded.
-      if (many.wasInitialized()) {
+      if (many.wasInitialized()
+          && session.getPersistenceContext().getCollectionEntry(many) == null) {
         watches.add(new Watch(property, many::isDirty));
-        Type ofElements = plural.getElementType(factory);
+        Type ofElements = plural.getElementType(session.getFactory());
         plural.getElementsIterator(many).forEachRemaining(one -> watch(property, ofElements, one));
       }
-    } else if (type.isMutable() && type.getReturnedClass().isInstance(value)) {
-      Object copy = type.deepCopy(value, factory);
+    } else if (isMutable(type, value)) {
+      Object copy = type.deepCopy(value, session.getFactory());
       if (type.isSame(value, copy)) { // A class without equals would always seem changed.
         watches.add(new Watch(property, () -> !type.isSame(value, copy)));
       }
@@ -74,7 +87,7 @@ final class ReplacedValues implements SessionEventListener {
     }
   }
 
-  void checkAtEachFlush(Session session) {
+  void checkAtEachFlush() {
     if (!watches.isEmpty()) {
       session.addEventListeners(this);
     }
