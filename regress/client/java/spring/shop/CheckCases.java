@@ -299,6 +299,47 @@ final class CheckCases extends Cases {
     }
   }
 
+  static class MayCallThis extends Base {
+    @Autowired @Lazy MayCallThis other;
+
+    void withNew(long id) {
+      run(id, new Object());
+    }
+
+    void withElement(long[] ids) {
+      run(ids[0], "");
+    }
+
+    void withBranches(int id) {
+      run(
+          id > 0 ? id + 1 : count++,
+          switch (id) {
+            default -> {
+              withNew(id);
+              yield "";
+            }
+          });
+    }
+
+    void healthy(long[] ids) {
+      other.run(ids[0], new Object());
+      count = 1;
+      other.run(ids[0], this);
+      withNew(ids[0]);
+      other.run(ids[0], "");
+      for (count++; count < 3; ) {
+        other.run(ids[0], "");
+      }
+    }
+  }
+
+  @Case
+  void aCallThatMayBeOnThisGetsAWarning() {
+    assertThat(warningsOf(() -> start(pool(), MayCallThis.class).close()))
+        .map(line -> line.replaceAll(".*Base.run may run unfenced.*MayCallThis.(\\w+) .*", "$1"))
+        .containsExactly("withNew", "withElement", "withBranches");
+  }
+
   @Case
   void aSpringWithoutAsmGetsAWarning() throws Exception {
     var withoutAsm =

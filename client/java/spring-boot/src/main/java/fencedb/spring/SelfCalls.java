@@ -7,9 +7,10 @@ import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.HashMap;
 import java.util.HashSet;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.function.BiConsumer;
+import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 import org.springframework.aop.support.AopUtils;
 import org.springframework.asm.ClassReader;
@@ -22,8 +23,24 @@ import org.springframework.asm.SpringAsmInfo;
 import org.springframework.asm.Type;
 import org.springframework.util.ClassUtils;
 
-/** Finds most calls of {@link Fenced} methods on {@code this}, which bypass Spring's proxy. */
+/**
+ * Refuses the calls of {@link Fenced} methods that are certainly on {@code this}, which bypass
+ * Spring's proxy, and warns of those that may be.
+ */
 final class SelfCalls {
+  private enum Receiver {
+    BEAN,
+    PERHAPS_BEAN,
+    OTHER
+  }
+
+  /** The method is a name with a descriptor, and the owner is the class that the call names. */
+  private record Call(Receiver receiver, String owner, String method, boolean onSuper) {}
+
+  private static final String ADVICE =
+      " it on this, which Spring cannot intercept; move it to another bean, or call it on an"
+          + " injected reference";
+
   private SelfCalls() {}
 
   static void check(Class<?> bean) throws IOException {
@@ -39,10 +56,11 @@ final class SelfCalls {
         }
       }
     }
+    List<String> owners = types.stream().map(Type::getInternalName).toList();
     for (Class<?> type : types) {
       for (Class<?> member : type.getNestMembers()) {
         if (member.equals(type) || member.getName().startsWith(type.getName() + "$")) {
-          scan(member, type, fenced);
+          scan(member, type, fenced, owners);
         }
       }
     }
@@ -61,7 +79,8 @@ final class SelfCalls {
   }
 
   /** Reads {@code member}, which is {@code type} or a class inside it. */
-  private static void scan(Class<?> member, Class<?> type, Map<String, Method> fenced)
+  private static void scan(
+      Class<?> member, Class<?> type, Map<String, Method> fenced, List<String> owners)
       throws IOException {
     var visitor =
         new ClassVisitor(SpringAsmInfo.ASM_VERSION) {
@@ -73,18 +92,24 @@ final class SelfCalls {
             }
             return new CallsOnThis(
                 member.equals(type) ? null : Type.getDescriptor(type),
-                (method, onSuper) -> {
-                  Method target = fenced.get(method);
+                call -> {
+                  Method target = fenced.get(call.method);
                   // An override that calls super has already passed the proxy.
-                  if (target != null
-                      && !(onSuper && target.equals(fenced.get(name + descriptor)))) {
-                    throw FencedMethod.unusable(
-                        target,
-                        member.getName()
-                            + "."
-                            + name
-                            + " calls it on this, which Spring cannot intercept; move it to another"
-                            + " bean, or call it on an injected reference");
+                  if (target == null
+                      || (call.onSuper && target.equals(fenced.get(name + descriptor)))) {
+                    return;
+                  }
+                  String caller = member.getName() + "." + name;
+                  if (call.receiver == Receiver.BEAN) {
+                    throw FencedMethod.unusable(target, caller + " calls" + ADVICE);
+                  } else if (call.receiver == Receiver.PERHAPS_BEAN
+                      && owners.contains(call.owner)) {
+                    Log.warn(
+                        "{0} may run unfenced, because {1} seems to call"
+                            + ADVICE
+                            + " with plain variables as arguments",
+                        ClassUtils.getQualifiedMethodName(target),
+                        caller);
                   }
                 });
           }
@@ -100,50 +125,63 @@ final class SelfCalls {
    */
   private static final class CallsOnThis extends MethodVisitor implements Opcodes {
     private final @Nullable String outer; // In an inner class, this is the bean's descriptor.
-    private final BiConsumer<String, Boolean> found;
+    private final Consumer<Call> found;
     private final Deque<Boolean> isBean = new ArrayDeque<>(); // It has the topmost operands.
+    private boolean hasLostBean; // It is set while a forgotten operand may be the bean.
+    private boolean isInExpression; // It is set after a jump that has left operands on the stack.
 
-    CallsOnThis(@Nullable String outer, BiConsumer<String, Boolean> found) {
+    CallsOnThis(@Nullable String outer, Consumer<Call> found) {
       super(SpringAsmInfo.ASM_VERSION);
       this.outer = outer;
       this.found = found;
     }
 
-    /** Replaces a call's operands by its result, and returns whether the first was the bean. */
-    private boolean call(String descriptor, int receivers) {
-      boolean first = false;
+    /** Replaces a call's operands by its result, and returns what the first was. */
+    private Receiver call(String descriptor, int receivers) {
+      Boolean first = false;
       for (int i = Type.getArgumentTypes(descriptor).length + receivers; i > 0; i--) {
-        first = Boolean.TRUE.equals(isBean.poll());
+        first = isBean.poll();
       }
+      Receiver unknown = hasLostBean ? Receiver.PERHAPS_BEAN : Receiver.OTHER;
       pushOrForget(!descriptor.endsWith(")V"), false);
-      return first;
+      return first == null ? unknown : first ? Receiver.BEAN : Receiver.OTHER;
     }
 
     private void pushOrForget(boolean pushes, boolean bean) {
       if (pushes) {
         isBean.push(bean);
       } else {
-        isBean.clear();
+        forget();
       }
+    }
+
+    private void forget() {
+      hasLostBean |= isBean.contains(true);
+      isBean.clear();
     }
 
     @Override
     public void visitMethodInsn(int code, String owner, String name, String type, boolean itf) {
-      if (call(type, code == INVOKESTATIC ? 0 : 1) && code != INVOKESTATIC) {
-        found.accept(name + type, code == INVOKESPECIAL);
+      Receiver receiver = call(type, code == INVOKESTATIC ? 0 : 1);
+      if (code != INVOKESTATIC) {
+        found.accept(new Call(receiver, owner, name + type, code == INVOKESPECIAL));
+        // A void call ends a statement, which leaves no operands except in a switch expression.
+        hasLostBean &= isInExpression || !type.endsWith(")V") || name.equals("<init>");
       }
     }
 
     @Override
     public void visitInvokeDynamicInsn(String name, String type, Handle factory, Object... rest) {
-      if (call(type, 0) && rest.length > 1 && rest[1] instanceof Handle method) {
-        found.accept(method.getName() + method.getDesc(), false);
+      Receiver receiver = call(type, 0);
+      if (rest.length > 1 && rest[1] instanceof Handle method) {
+        found.accept(
+            new Call(receiver, method.getOwner(), method.getName() + method.getDesc(), false));
       }
     }
 
     @Override
     public void visitFieldInsn(int code, String owner, String name, String type) {
-      if (code == GETFIELD) {
+      for (int i = code == PUTFIELD ? 2 : code == GETFIELD ? 1 : 0; i > 0; i--) {
         isBean.poll();
       }
       pushOrForget(
@@ -173,17 +211,19 @@ final class SelfCalls {
 
     @Override
     public void visitJumpInsn(int code, Label target) {
-      isBean.clear();
+      forget();
     }
 
     @Override
     public void visitMultiANewArrayInsn(String type, int dimensions) {
-      isBean.clear();
+      forget();
     }
 
     @Override
     public void visitFrame(int type, int localCount, Object[] locals, int count, Object[] stack) {
-      isBean.clear();
+      forget();
+      isInExpression = count > 0;
+      hasLostBean &= isInExpression;
     }
   }
 }
