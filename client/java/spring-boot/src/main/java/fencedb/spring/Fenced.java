@@ -14,7 +14,9 @@ import java.lang.annotation.Target;
  * fencedb.Fence#carry}.
  *
  * <p>A method with a {@link #tick} or a {@link #minInterval} is a job. A job with its own
- * {@code @Transactional} is done exactly when that commits, unless the method has thrown.
+ * {@code @Transactional} is done exactly when that commits, unless the method has thrown. In a job
+ * with several transactions, let the main one's error leave the method, and call {@link
+ * fencedb.Owner#finish} as its first statement.
  *
  * <p>If the key is busy, a job or {@code @Scheduled} method is skipped, so it must be void. Any
  * other method throws {@link fencedb.FenceException.Contended}, and so do all during the wait after
@@ -24,11 +26,13 @@ import java.lang.annotation.Target;
  * Fence's DataSource, the call throws {@link IllegalStateException}.
  *
  * <p>Pass an entity's ID, and load the entity in the method. Entities that the caller has loaded
- * under open-in-view are refreshed once the key is taken, or else a warning says why they are not.
+ * under open-in-view are refreshed if their rows have changed, or else a warning says why they are
+ * not.
  *
  * <p>Creating the bean fails if the method is private, static, final or an initializer, or if it
  * returns a stream, a publisher, or a future without {@code @Async}. It also fails for most calls
- * of the method on {@code this}, which would bypass Spring's proxy.
+ * of the method on {@code this}, which would bypass Spring's proxy. If Fence is unsure of a call,
+ * it logs a warning.
  *
  * <p>Every attribute may contain {@code ${placeholders}}. A duration has units, as in {@code 500ms}
  * or {@code 1h30m}, or is in ISO 8601, as in {@code PT5S}.
