@@ -250,6 +250,7 @@ def test_protected_tables_take_the_writes_of_the_job_the_leader_and_shedlock(db,
     before = {table: stored(db, table, replica) for table in ("invoice", "relay", "reminder")}
     wait_until(lambda: all(stored(db, table, replica) > before[table] for table in before))
     assert db.execute("SELECT name FROM shedlock").fetchall() == [("remind",)]
+    assert not re.findall("may run unfenced|not refreshed|done-despite-failure", replica.said())
 
 
 def test_plain_jdbc_needs_only_the_core_and_the_driver(shop, provider, db):
