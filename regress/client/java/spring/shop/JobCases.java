@@ -219,6 +219,8 @@ final class JobCases extends Cases {
       assertThatThrownBy(() -> context.getBean(Jobs.class).own(++tick, JobCases::setRollbackOnly))
           .hasMessageContaining("is not done");
     }
+    assertThatThrownBy(() -> jobs.read(tick, JobCases::setRollbackOnly))
+        .hasMessageContaining("a job that only reads needs no setRollbackOnly");
     assertThat(wasDue()).isTrue();
   }
 
