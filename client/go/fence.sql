@@ -1287,6 +1287,7 @@ CREATE OR REPLACE FUNCTION fence_internal.held_by(pids integer[]) RETURNS text S
 RETURN '; it is held by process ' || nullif(array_to_string(pids, ', '), '');
 
 -- After a caught lock_timeout. If both timeouts are pending, the server reports only the earlier.
+-- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.check_statement_timeout(began timestamptz)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
@@ -5289,6 +5290,58 @@ BEGIN
         FROM generate_subscripts(types, 1) AS place));
   END LOOP;
 END $$;
+-- How a change of protection locks an application's table.
+
+-- Runs statements that lock tables of root's tree, by the rule in core/protect/protection.h. Each
+-- try is a subtransaction, so one that fails releases all its locks.
+-- [PUBLIC may execute] It has only its caller's privileges.
+CREATE OR REPLACE FUNCTION fence_internal.run_in_tries(root regclass, statements text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  callers_timeout pg_catalog.text := current_setting('lock_timeout');
+  began pg_catalog.timestamptz := clock_timestamp();
+  tries integer := 0;
+  is_long boolean;
+BEGIN
+  LOOP
+    is_long := tries % 60 = 0;
+    BEGIN
+      PERFORM set_config('lock_timeout', coalesce(nullif(callers_timeout, '0'),
+        CASE WHEN is_long THEN '5000' ELSE '100' END), true);
+      EXECUTE statements;
+      PERFORM set_config('lock_timeout', callers_timeout, true);
+      RETURN;
+    EXCEPTION WHEN lock_not_available THEN
+      IF callers_timeout <> '0' THEN
+        RAISE lock_not_available USING MESSAGE = SQLERRM,
+          HINT = 'repeat the call when the transactions that use the table have ended, or set'
+            ' lock_timeout to wait longer';
+      END IF;
+    END;
+    PERFORM fence_internal.check_statement_timeout(began);
+    IF is_long THEN
+      RAISE WARNING 'fence is still waiting for the transactions that use table %; set lock_timeout'
+        ' to limit the wait', fence_internal.escaped(root::text);
+    END IF;
+    PERFORM pg_sleep(900 / 1000.0);
+    tries := tries + 1;
+  END LOOP;
+END $$;
+
+-- Creating triggers blocks only writers. Dropping one needs the strongest lock, which must come
+-- first, because upgrading a weaker one could deadlock. The second pass is for triggers that were
+-- made during the wait: a later upgrade would keep the writers out between its tries.
+-- [PUBLIC may execute] It has only its caller's privileges.
+CREATE OR REPLACE FUNCTION fence_internal.lock_for_protect(root regclass)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  FOR pass IN 1..2 LOOP
+    EXECUTE format('LOCK %s IN %s EXCLUSIVE MODE', root, CASE WHEN EXISTS (
+        SELECT FROM fence_internal.tree(root) AS c JOIN pg_trigger AS g ON g.tgrelid = c.oid
+        WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc)
+      THEN 'ACCESS' ELSE 'SHARE ROW' END);
+  END LOOP;
+END $$;
 -- Protected tables. The check of a row is in the WHEN clause of its trigger, which reads the key
 -- columns without dynamic SQL, follows them through a rename, and queues no event. The clauses
 -- are in conditions.sql.
@@ -5554,29 +5607,11 @@ CREATE OR REPLACE FUNCTION fence_internal.tree(root regclass) RETURNS SETOF pg_c
   WHERE c.oid = ANY (root::oid || ARRAY(SELECT t.relid::oid FROM pg_partition_tree(root) AS t))
 $$;
 
--- Runs statements that lock an application's table. The table's writers wait behind them, so they
--- get a lock timeout if the caller has none.
--- [PUBLIC may execute] It has only its caller's privileges.
-CREATE OR REPLACE FUNCTION fence_internal.with_lock_timeout(statements text)
-RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-  callers_timeout pg_catalog.text := current_setting('lock_timeout');
-BEGIN
-  PERFORM set_config('lock_timeout',
-    coalesce(nullif(callers_timeout, '0'), '5000'), true);
-  EXECUTE statements;
-  PERFORM set_config('lock_timeout', callers_timeout, true);
-EXCEPTION WHEN lock_not_available THEN
-  RAISE lock_not_available USING MESSAGE = SQLERRM,
-    HINT = 'repeat the call when the transactions that use the table have ended, or set'
-      ' lock_timeout to wait longer';
-END $$;
-
 -- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.drop_triggers(root regclass) RETURNS boolean LANGUAGE
   plpgsql AS $$
 BEGIN
-  PERFORM fence_internal.with_lock_timeout(
+  PERFORM fence_internal.run_in_tries(root,
     string_agg(format('DROP TRIGGER %I ON %s', g.tgname, g.tgrelid::regclass), ';'))
   FROM fence_internal.tree(root) AS c JOIN pg_trigger AS g ON g.tgrelid = c.oid
   WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc AND g.tgparentid = 0
@@ -5619,16 +5654,20 @@ END $$;
 -- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.protect_partitions(root regclass) RETURNS void LANGUAGE
   plpgsql AS $$
+DECLARE
+  unguarded pg_catalog.regclass[];
 BEGIN
   PERFORM fence_internal.require_protection(root);
   -- It excludes a second call, but no reader or writer.
   EXECUTE format('LOCK ONLY %s IN SHARE UPDATE EXCLUSIVE MODE', root);
-  PERFORM fence_internal.with_lock_timeout(
-      format('LOCK ONLY %s IN SHARE ROW EXCLUSIVE MODE', c.oid::regclass)),
-    fence_internal.guard_truncate(c.oid, p.namespace, p.key, p.subscriber)
-  FROM fence_internal.own_protection(root) AS p, fence_internal.tree(p.relation) AS c
-  WHERE c.oid <> root AND c.relkind <> 'f' AND NOT EXISTS (
-    SELECT FROM pg_trigger AS g WHERE (g.tgrelid, g.tgname) = (c.oid, 'fence_truncate'));
+  unguarded := ARRAY(SELECT c.oid::regclass FROM fence_internal.tree(root) AS c
+    WHERE c.oid <> root AND c.relkind <> 'f' AND NOT EXISTS (
+      SELECT FROM pg_trigger AS g WHERE (g.tgrelid, g.tgname) = (c.oid, 'fence_truncate')));
+  PERFORM fence_internal.run_in_tries(root,
+    format('LOCK ONLY %s IN SHARE ROW EXCLUSIVE MODE', array_to_string(unguarded, ', ONLY ')))
+  WHERE unguarded <> '{}';
+  PERFORM fence_internal.guard_truncate(u.part, p.namespace, p.key, p.subscriber)
+  FROM fence_internal.own_protection(root) AS p, unnest(unguarded) AS u(part);
 EXCEPTION WHEN OTHERS THEN  -- see keep_lock
   RAISE;
 END $$;
@@ -5701,12 +5740,10 @@ BEGIN
   END IF;
 
   PERFORM fence_internal.require_relation(relation);
-  -- Creating triggers blocks only writers. Dropping one needs the strongest lock, which must come
-  -- first, because upgrading a weaker one could deadlock.
   IF fence_internal.table_fault(relation) IS NULL THEN
-    earlier := fence_internal.own_protection(relation);
-    PERFORM fence_internal.with_lock_timeout(format('LOCK %s IN %s EXCLUSIVE MODE', relation,
-      CASE WHEN earlier.relation IS NULL THEN 'SHARE ROW' ELSE 'ACCESS' END));
+    PERFORM fence_internal.own_protection(relation);  -- Only the owner may queue for the lock.
+    PERFORM fence_internal.run_in_tries(relation,
+      format('SELECT fence_internal.lock_for_protect(%s)', relation::oid));
     earlier := fence_internal.own_protection(relation);
   END IF;
   fault := coalesce(fence_internal.table_fault(relation),
@@ -5981,7 +6018,8 @@ BEGIN
     fence_internal.require(mode COLLATE "C" IN ('refuse', 'warn'), ARRAY['ZF010',
       'out_of_range: unrecognized mode of a protected table', 'pass ''refuse'' or ''warn''']),
     fence_internal.require_protection(relation);
-  PERFORM fence_internal.with_lock_timeout(format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation));
+  PERFORM fence_internal.run_in_tries(relation,
+    format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation));
   PERFORM fence_internal.store_mode(relation, mode);
 EXCEPTION WHEN OTHERS THEN  -- see keep_lock
   RAISE;
@@ -6011,7 +6049,8 @@ BEGIN
     PERFORM fence.fence_protect(relation, p.namespace, to_jsonb(p.key_columns), p.key,
       subscriber => p.subscriber);
   END IF;
-  PERFORM fence_internal.with_lock_timeout(format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation));
+  PERFORM fence_internal.run_in_tries(relation,
+    format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation));
   PERFORM fence_internal.refuse(ARRAY['ZF012', 'configuration: cannot protect these columns: %7$s',
     'list only columns that the table has and that are not generated'],
     facts => jsonb_build_object('f',
@@ -6931,6 +6970,10 @@ CREATE OR REPLACE FUNCTION fence_internal.renew_at_once(ns text, key text, epoch
   writer text,
   lease_ms bigint)
 RETURNS boolean LANGUAGE sql RETURN false;
+
+-- [PUBLIC may execute] It has only its caller's privileges.
+CREATE OR REPLACE FUNCTION fence_internal.with_lock_timeout(statements text)
+RETURNS void LANGUAGE sql RETURN fence_internal.run_in_tries(NULL, statements);
 -- What only the extension has exists here too, so that a program gets ZF012 and not "does not
 -- exist".
 
@@ -7293,6 +7336,7 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.honoured()',
     'fence_internal.honoured_claimants(fence_internal.claimant)',
     'fence_internal.waits_for_us(integer[])',
+    'fence_internal.check_statement_timeout(timestamptz)',
     'fence_internal.evict_others(fence_internal.invoker, text, text, bigint, text)',
     'fence_internal.require_relation(regclass)',
     'fence_internal.check_row(regclass, text, text[], boolean)',
@@ -7303,7 +7347,6 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.declare_settings(regclass, text, text[], text)',
     'fence_internal.column_names(regclass, jsonb, text, integer, integer, text[], text)',
     'fence_internal.tree(regclass)',
-    'fence_internal.with_lock_timeout(text)',
     'fence_internal.drop_triggers(regclass)',
     'fence_internal.add_trigger(regclass, text, text, text, text, text)',
     'fence_internal.guard_truncate(regclass, text, text, text)',
@@ -7323,8 +7366,11 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.lacks(text)',
     'fence_internal.renew_many(fence_internal.invoker, jsonb, bigint)',
     'fence_internal.has_listed_enough(oid)',
+    'fence_internal.with_lock_timeout(text)',
     'fence.fence_shard(text, integer)',
     'fence_internal.may_replicate(regclass)',
+    'fence_internal.run_in_tries(regclass, text)',
+    'fence_internal.lock_for_protect(regclass)',
     'fence_internal.pending_trim(text, text)',
     'fence_internal.ms_since(timestamptz)',
     'fence_internal.acquire(fence_internal.invoker, text, text, bigint, bigint, timestamptz,'

@@ -12,9 +12,13 @@
 
 namespace fence {
 
-// On PostgreSQL without a lock_timeout, a change of protection waits this long for a table's lock.
-// The table's writers wait behind it.
-constexpr int table_wait_ms = 5000;
+// On PostgreSQL without a lock_timeout, a change of protection tries to lock its table until it
+// succeeds. The table's writers wait behind each try, so most tries are short. Only a long one
+// passes overlapping transactions, cancels autovacuum and finds a deadlock.
+constexpr int table_long_try_ms = 5000;
+constexpr int table_short_try_ms = 100;
+constexpr int table_pause_ms = 900;
+constexpr int table_long_try_every = 60;
 
 // What a transaction must have asserted to change a row.
 enum class Authority : unsigned char {

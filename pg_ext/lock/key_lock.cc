@@ -1,7 +1,6 @@
 #include "pg_ext/lock/key_lock.h"
 
 #include "core/base/layer.h"
-#include "core/protect/protection.h"
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/compat.h"
 #include "pg_ext/base/settings.h"
@@ -9,10 +8,12 @@
 #include "pg_ext/lock/claim_wait.h"
 
 extern "C" {
+#include "catalog/pg_inherits.h"
 #include "pgstat.h"
 #include "storage/latch.h"
 #include "storage/lmgr.h"
 #include "utils/guc.h"
+#include "utils/syscache.h"
 #include "utils/wait_event.h"
 }
 
@@ -86,6 +87,33 @@ void with_timeout(int timeout_ms, Explanation explanation, Acquire acquire_lock)
   AtEOXact_GUC(true, level);
 }
 
+// A lock wait can only time out by an error, which needs a subtransaction to be caught. Returns the
+// error, or nullptr.
+template <typename Acquire>
+ErrorData* catch_error(Acquire acquire_lock) {
+  MemoryContext memory = CurrentMemoryContext;
+  ResourceOwner owner = CurrentResourceOwner;
+  ErrorData* volatile error = nullptr;
+  BeginInternalSubTransaction(nullptr);
+  PG_TRY();
+  {
+    acquire_lock();
+    CHECK_FOR_INTERRUPTS();  // the timer may have fired just as the lock was granted
+    ReleaseCurrentSubTransaction();
+  }
+  PG_CATCH();
+  {
+    MemoryContextSwitchTo(memory);
+    error = CopyErrorData();
+    FlushErrorState();
+    RollbackAndReleaseCurrentSubTransaction();
+  }
+  PG_END_TRY();
+  MemoryContextSwitchTo(memory);
+  CurrentResourceOwner = owner;
+  return error;
+}
+
 }  // namespace
 
 void hold_lock(const LOCKTAG& tag, LOCKMODE mode) { acquire(tag, mode, false); }
@@ -101,29 +129,9 @@ void hold_lock_for(const LOCKTAG& tag, LOCKMODE mode, int timeout_ms) {
   with_timeout(timeout_ms, {explain_wait, nullptr}, [&] { acquire(tag, mode, false); });
 }
 
-// A lock wait can only time out by an error, which needs a subtransaction to be caught.
 bool try_hold_lock_for(const LOCKTAG& tag, LOCKMODE mode, int timeout_ms) {
   const bool ours = LockTimeout == 0 || timeout_ms < LockTimeout;
-  MemoryContext memory = CurrentMemoryContext;
-  ResourceOwner owner = CurrentResourceOwner;
-  ErrorData* volatile error = nullptr;
-  BeginInternalSubTransaction(nullptr);
-  PG_TRY();
-  {
-    hold_lock_for(tag, mode, Max(timeout_ms, 1));
-    CHECK_FOR_INTERRUPTS();  // the timer may have fired just as the lock was granted
-    ReleaseCurrentSubTransaction();
-  }
-  PG_CATCH();
-  {
-    MemoryContextSwitchTo(memory);
-    error = CopyErrorData();
-    FlushErrorState();
-    RollbackAndReleaseCurrentSubTransaction();
-  }
-  PG_END_TRY();
-  MemoryContextSwitchTo(memory);
-  CurrentResourceOwner = owner;
+  ErrorData* error = catch_error([&] { hold_lock_for(tag, mode, Max(timeout_ms, 1)); });
   const bool held = compat::holds_lock(tag, mode);
   if (error != nullptr && !(ours && error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE)) {
     if (held) {
@@ -170,9 +178,31 @@ void hold_table_in_savepoint(Oid table, LOCKMODE mode) {
   CurrentResourceOwner = outer;
 }
 
-void hold_application_table(Oid table, LOCKMODE mode) {
-  with_timeout(LockTimeout > 0 ? LockTimeout : table_wait_ms, {explain_busy_table, nullptr},
-               [&] { hold_table_in_savepoint(table, mode); });
+// The subtransaction releases every lock if it fails, and otherwise passes them to the savepoint.
+// Each table is locked before its children are listed, so that none is added unseen.
+bool try_hold_tables_for(const List* tables, bool with_children, LOCKMODE mode, int timeout_ms) {
+  const auto lock_all = [&] {
+    List* all = list_copy(tables);
+    for (int i = 0; i < list_length(all); ++i) {
+      const Oid one = list_nth_oid(all, i);
+      LockRelationOid(one, mode);
+      if (with_children && SearchSysCacheExists1(RELOID, ObjectIdGetDatum(one))) {
+        all = list_concat(all, find_inheritance_children(one, NoLock));
+      }
+    }
+  };
+  ErrorData* error = catch_error([&] {
+    with_timeout(LockTimeout > 0 ? LockTimeout : timeout_ms, {explain_busy_table, nullptr},
+                 lock_all);
+  });
+  if (error == nullptr) {
+    return true;
+  }
+  if (LockTimeout > 0 || error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE) {
+    ReThrowError(error);
+  }
+  FreeErrorData(error);
+  return false;
 }
 
 void hand_to_savepoint(const LOCKTAG& tag, LOCKMODE mode) {

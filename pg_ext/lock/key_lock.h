@@ -115,8 +115,9 @@ void hold_lock_in_savepoint(const LOCKTAG& tag, LOCKMODE mode);
 // The same for a table. LockRelationOid alone would give the lock to a running cursor, which loses
 // it if a later fetch fails, although ROLLBACK TO keeps the writes of the earlier fetches.
 void hold_table_in_savepoint(Oid table, LOCKMODE mode);
-// The same, but raises 55P03 after table_wait_ms if the session has no lock_timeout.
-void hold_application_table(Oid table, LOCKMODE mode);
+// The same for all of the tables or none. Returns false if one lock takes timeout_ms. The session's
+// own lock_timeout replaces that bound, and is an error.
+bool try_hold_tables_for(const List* tables, bool with_children, LOCKMODE mode, int timeout_ms);
 // Makes a lock of the whole transaction such a one.
 void hand_to_savepoint(const LOCKTAG& tag, LOCKMODE mode);
 void let_go_in_savepoint(const LOCKTAG& tag, LOCKMODE mode);

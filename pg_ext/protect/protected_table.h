@@ -73,7 +73,8 @@ AttrNumber find_column(Relation table, const char* name);
 
 // The two triggers on a protected table and on each of its partitions.
 
-// The table, first, and all its partitions, each locked to the end of the transaction.
+// The table, first, and all its partitions, each locked to the end of the transaction. NIL if the
+// table was dropped during the wait.
 List* lock_tree(Oid table, LOCKMODE lock);
 
 // The name of a trigger that somebody else has given one of Fence's names, or nullptr.

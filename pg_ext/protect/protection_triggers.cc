@@ -1,4 +1,5 @@
 #include "core/base/layer.h"
+#include "pg_ext/base/clock.h"
 #include "pg_ext/base/compat.h"
 #include "pg_ext/base/json.h"
 #include "pg_ext/base/server.h"
@@ -237,35 +238,56 @@ bool is_less_than_always(const Found& found) {
   return OidIsValid(found.trigger) && !found.always && !found.disabled;
 }
 
+bool is_incomplete(Oid table, bool restore) {
+  const Found found = find(table, truncates);
+  return get_rel_relkind(table) != RELKIND_FOREIGN_TABLE &&
+         (!OidIsValid(found.trigger) ||
+          (restore && (is_less_than_always(found) || is_less_than_always(find(table, rows)))));
+}
+
 void complete(Oid table, bool restore) {
-  if (get_rel_relkind(table) == RELKIND_FOREIGN_TABLE) {
-    return;
-  }
   for (const TriggerShape* shape : {&rows, &truncates}) {
     const Found found = find(table, *shape);
     if (restore && is_less_than_always(found)) {
-      hold_application_table(table, ShareRowExclusiveLock);
       enable(table, *shape);
     } else if (shape == &truncates && !OidIsValid(found.trigger)) {
-      hold_application_table(table, ShareRowExclusiveLock);
       create(table, *shape);
     }
   }
 }
 
+// Locks tables of root's tree by the rule in core/protect/protection.h. The SQL edition's
+// run_in_tries does the same.
+void lock_in_tries(Oid root, const List* tables, bool with_children, LOCKMODE lock) {
+  const int64_t began = monotonic_ms();
+  for (int tries = 0; tables != NIL; ++tries) {
+    const bool is_long = tries % table_long_try_every == 0;
+    if (try_hold_tables_for(tables, with_children, lock,
+                            is_long ? table_long_try_ms : table_short_try_ms)) {
+      return;
+    }
+    // If both timeouts were pending, the server has reported only that of the lock.
+    if (StatementTimeout > 0 && monotonic_ms() - began > StatementTimeout) {
+      ereport(ERROR, (errcode(ERRCODE_QUERY_CANCELED),
+                      errmsg("canceling statement due to statement timeout")));
+    }
+    if (is_long) {
+      ereport(WARNING,
+              (errmsg("fence is still waiting for the transactions that use table %s; set "
+                      "lock_timeout to limit the wait",
+                      DatumGetCString(DirectFunctionCall1(regclassout, ObjectIdGetDatum(root))))));
+    }
+    DirectFunctionCall1(pg_sleep, Float8GetDatum(table_pause_ms / 1000.0));
+  }
+}
+
 }  // namespace
 
-// Each table is locked before its children are listed, so that none is added unseen.
 List* lock_tree(Oid table, LOCKMODE lock) {
-  List* tree = lappend_oid(NIL, table);
-  for (int i = 0; i < list_length(tree); ++i) {
-    const Oid one = list_nth_oid(tree, i);
-    hold_application_table(one, lock);
-    if (SearchSysCacheExists1(RELOID, ObjectIdGetDatum(one))) {
-      tree = list_concat(tree, find_inheritance_children(one, NoLock));
-    }
-  }
-  return find_all_inheritors(table, lock, nullptr);  // It omits those that were dropped meanwhile.
+  lock_in_tries(table, lappend_oid(NIL, table), true, lock);
+  return SearchSysCacheExists1(RELOID, ObjectIdGetDatum(table))
+             ? find_all_inheritors(table, lock, nullptr)
+             : NIL;
 }
 
 // A trigger that is missing or modified is left for fence_doctor to report.
@@ -273,7 +295,7 @@ void declare_settings(Oid table, const ProtectionSettings& settings) {
   const Found found = find(table, truncates);
   const char* definition = definition_of(settings);
   if (found.as_made && strcmp(found.definition, definition) != 0) {
-    hold_application_table(table, ShareRowExclusiveLock);
+    lock_in_tries(table, lappend_oid(NIL, table), false, ShareRowExclusiveLock);
     as_owner_of_fence([&] { create(table, truncates, definition); });
   }
 }
@@ -328,10 +350,18 @@ void complete_protection_triggers(Oid table, bool restore) {
   const List* tree = find_all_inheritors(table, AccessShareLock, nullptr);
   // Only a new trigger gets the settings. Overwriting others would silently undo a migration.
   const bool was_missing = !OidIsValid(find(table, truncates).trigger);
+  List* incomplete = NIL;
+  for (int i = 0; i < list_length(tree); ++i) {
+    CHECK_FOR_INTERRUPTS();
+    if (is_incomplete(list_nth_oid(tree, i), restore)) {
+      incomplete = lappend_oid(incomplete, list_nth_oid(tree, i));
+    }
+  }
+  lock_in_tries(table, incomplete, false, ShareRowExclusiveLock);
   as_owner_of_fence_on(tree, [&] {
-    for (int i = 0; i < list_length(tree); ++i) {
+    for (int i = 0; i < list_length(incomplete); ++i) {
       CHECK_FOR_INTERRUPTS();
-      complete(list_nth_oid(tree, i), restore);
+      complete(list_nth_oid(incomplete, i), restore);
     }
   });
   Protection protection;

@@ -1,7 +1,6 @@
 #include "pg_ext/protect/table_argument.h"
 
 #include "pg_ext/base/compat.h"
-#include "pg_ext/lock/key_lock.h"
 #include "pg_ext/protect/protected_table.h"
 
 extern "C" {
@@ -34,9 +33,9 @@ void check_owns(Oid table) {
 
 List* lock_own_tree(Oid table, LOCKMODE lock) {
   check_owns(table);
-  hold_application_table(table, lock);
+  List* tree = lock_tree(table, lock);
   check_owns(table);  // it may have been given away, or dropped, while the lock was waited for
-  return lock_tree(table, lock);
+  return tree;
 }
 
 const char* spelled_column(Relation table, const char* name) {

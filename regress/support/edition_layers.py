@@ -51,8 +51,8 @@ LAYERS = {
     "repeat_waits": {"setval('fence_internal.wal_marker', 1)": "1"},
     "restricted": {"WHEN insufficient_privilege THEN RETURN true; END $$;":
                    "WHEN insufficient_privilege THEN RETURN false; END $$;"},
-    "settings_lock": {"PERFORM fence_internal.with_lock_timeout("
-                      "format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation));"
+    "settings_lock": {"PERFORM fence_internal.run_in_tries(relation,"
+                      " format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation));"
                       " PERFORM fence_internal.store_mode(": "PERFORM fence_internal.store_mode("},
     "settings_snapshot": {"AND one.xmax <> 0 FOR SHARE": ""},
     "step_run": {"IF parts[1] <> fence_internal.server_run()::text THEN":

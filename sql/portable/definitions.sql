@@ -23,6 +23,7 @@
 \ir jobs.sql
 \ir shard.sql
 \ir keys.sql
+\ir table-locks.sql
 \ir protect.sql
 \ir unasserted.sql
 \ir conditions.sql

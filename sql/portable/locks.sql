@@ -218,6 +218,7 @@ CREATE FUNCTION fence_internal.held_by(pids integer[]) RETURNS text STABLE LANGU
 RETURN '; it is held by process ' || nullif(array_to_string(pids, ', '), '');
 
 -- After a caught lock_timeout. If both timeouts are pending, the server reports only the earlier.
+-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.check_statement_timeout(began timestamptz)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN

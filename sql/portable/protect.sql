@@ -245,28 +245,10 @@ CREATE FUNCTION fence_internal.tree(root regclass) RETURNS SETOF pg_class STABLE
   WHERE c.oid = ANY (root::oid || ARRAY(SELECT t.relid::oid FROM pg_partition_tree(root) AS t))
 $$;
 
--- Runs statements that lock an application's table. The table's writers wait behind them, so they
--- get a lock timeout if the caller has none.
--- [PUBLIC may execute] It has only its caller's privileges.
-CREATE FUNCTION fence_internal.with_lock_timeout(statements text)
-RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-  callers_timeout text := current_setting('lock_timeout');
-BEGIN
-  PERFORM set_config('lock_timeout',
-    coalesce(nullif(callers_timeout, '0'), '@table_wait_ms'), true);
-  EXECUTE statements;
-  PERFORM set_config('lock_timeout', callers_timeout, true);
-EXCEPTION WHEN lock_not_available THEN
-  RAISE lock_not_available USING MESSAGE = SQLERRM,
-    HINT = 'repeat the call when the transactions that use the table have ended, or set'
-      ' lock_timeout to wait longer';
-END $$;
-
 -- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.drop_triggers(root regclass) RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM fence_internal.with_lock_timeout(
+  PERFORM fence_internal.run_in_tries(root,
     string_agg(format('DROP TRIGGER %I ON %s', g.tgname, g.tgrelid::regclass), ';'))
   FROM fence_internal.tree(root) AS c JOIN pg_trigger AS g ON g.tgrelid = c.oid
   WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc AND g.tgparentid = 0
@@ -306,16 +288,20 @@ END $$;
 -- The doctor's repair for new partitions, which users put into their maintenance jobs.
 -- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.protect_partitions(root regclass) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  unguarded regclass[];
 BEGIN
   PERFORM fence_internal.require_protection(root);
   -- It excludes a second call, but no reader or writer.
   EXECUTE format('LOCK ONLY %s IN SHARE UPDATE EXCLUSIVE MODE', root);
-  PERFORM fence_internal.with_lock_timeout(
-      format('LOCK ONLY %s IN SHARE ROW EXCLUSIVE MODE', c.oid::regclass)),
-    fence_internal.guard_truncate(c.oid, p.namespace, p.key, p.subscriber)
-  FROM fence_internal.own_protection(root) AS p, fence_internal.tree(p.relation) AS c
-  WHERE c.oid <> root AND c.relkind <> 'f' AND NOT EXISTS (
-    SELECT FROM pg_trigger AS g WHERE (g.tgrelid, g.tgname) = (c.oid, 'fence_truncate'));
+  unguarded := ARRAY(SELECT c.oid::regclass FROM fence_internal.tree(root) AS c
+    WHERE c.oid <> root AND c.relkind <> 'f' AND NOT EXISTS (
+      SELECT FROM pg_trigger AS g WHERE (g.tgrelid, g.tgname) = (c.oid, 'fence_truncate')));
+  PERFORM fence_internal.run_in_tries(root,
+    format('LOCK ONLY %s IN SHARE ROW EXCLUSIVE MODE', array_to_string(unguarded, ', ONLY ')))
+  WHERE unguarded <> '{}';
+  PERFORM fence_internal.guard_truncate(u.part, p.namespace, p.key, p.subscriber)
+  FROM fence_internal.own_protection(root) AS p, unnest(unguarded) AS u(part);
 EXCEPTION WHEN OTHERS THEN  -- see keep_lock
   RAISE;
 END $$;
@@ -373,12 +359,10 @@ BEGIN
   END IF;
 
   PERFORM fence_internal.require_relation(relation);
-  -- Creating triggers blocks only writers. Dropping one needs the strongest lock, which must come
-  -- first, because upgrading a weaker one could deadlock.
   IF fence_internal.table_fault(relation) IS NULL THEN
-    earlier := fence_internal.own_protection(relation);
-    PERFORM fence_internal.with_lock_timeout(format('LOCK %s IN %s EXCLUSIVE MODE', relation,
-      CASE WHEN earlier.relation IS NULL THEN 'SHARE ROW' ELSE 'ACCESS' END));
+    PERFORM fence_internal.own_protection(relation);  -- Only the owner may queue for the lock.
+    PERFORM fence_internal.run_in_tries(relation,
+      format('SELECT fence_internal.lock_for_protect(%s)', relation::oid));
     earlier := fence_internal.own_protection(relation);
   END IF;
   fault := coalesce(fence_internal.table_fault(relation),

@@ -102,3 +102,7 @@ END $$;
 CREATE FUNCTION fence_internal.renew_at_once(ns text, key text, epoch bigint, writer text,
   lease_ms bigint)
 RETURNS boolean LANGUAGE sql RETURN false;
+
+-- [PUBLIC may execute] It has only its caller's privileges.
+CREATE FUNCTION fence_internal.with_lock_timeout(statements text)
+RETURNS void LANGUAGE sql RETURN fence_internal.run_in_tries(NULL, statements);

@@ -192,7 +192,8 @@ BEGIN
   PERFORM fence_internal.require(relation IS NOT NULL, @bad_relation),
     fence_internal.require(mode COLLATE "C" IN ('refuse', 'warn'), @bad_protect_mode),
     fence_internal.require_protection(relation);
-  PERFORM fence_internal.with_lock_timeout(format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation));
+  PERFORM fence_internal.run_in_tries(relation,
+    format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation));
   PERFORM fence_internal.store_mode(relation, mode);
 EXCEPTION WHEN OTHERS THEN  -- see keep_lock
   RAISE;
@@ -219,7 +220,8 @@ BEGIN
     PERFORM fence.fence_protect(relation, p.namespace, to_jsonb(p.key_columns), p.key,
       subscriber => p.subscriber);
   END IF;
-  PERFORM fence_internal.with_lock_timeout(format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation));
+  PERFORM fence_internal.run_in_tries(relation,
+    format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation));
   PERFORM fence_internal.refuse(@bad_owned_column,
     facts => jsonb_build_object('f',
       format('column "%s" %s', k.name,

@@ -10,7 +10,7 @@ import release
 import variant
 from pg.installation import Installation
 from pgserver import TOP
-from program import LONGEST, Program, wait_until
+from program import LONGEST, Program, wait_for_count, wait_until
 from scene import Background, owner
 from sql_edition import SqlServer
 
@@ -35,6 +35,16 @@ for name in "abc":
     fleet = session.join(name, 1, work, warmup=0)
 fleet.wait()
 """
+OWNER = """
+import sys, fencedb, psycopg
+
+with fencedb.Session(lambda: psycopg.connect(sys.argv[1]), lease=10).acquire("n", "k") as owner:
+    while True:
+        with owner.transaction() as db:
+            db.execute("INSERT INTO job SELECT FROM pg_sleep(0.1)")
+"""
+PROTECT = "SELECT fence_protect('{}', 'n', key => 'k')"
+STILL_WAITING = pytest.mark.expects_in_log("still waiting .* set lock_timeout")
 
 
 class Database(Installation):
@@ -232,26 +242,110 @@ def test_members_keep_their_keys_and_their_connections(db, removal):
         assert call.get() == (1 if removal else "55P03")
 
 
+class Change(Background):
+    """Its reports are a LOG for each try that outlasts 150 ms, and its WARNINGs."""
+
+    def __init__(self, db, sql):
+        self.db, self.session, self.reports = db, db.connect(), []
+        self.pid = self.session.info.backend_pid
+        self.session.execute("SET deadlock_timeout = 150; SET log_lock_waits = on;"
+                             " SET client_min_messages = log")
+        self.session.add_notice_handler(self.note)
+        super().__init__(lambda: self.session.execute(sql) and "done")
+
+    def note(self, notice):
+        if "still waiting" in notice.message_primary and self.reports[-1:] != [notice.severity]:
+            self.reports.append(notice.severity)  # The server may log one wait several times.
+
+    def wait_until_in(self, event):
+        sql = f"SELECT wait_event FROM pg_stat_activity WHERE pid = {self.pid}"
+        wait_until(lambda: self.done() or self.db.ask(sql) == event)
+        assert not self.done(), self.error
+
+
+@STILL_WAITING
 @EACH_EDITION
-def test_a_change_of_protection_gives_up_behind_an_open_writer(db):
-    protect = "fence_protect('{}', 'n', key => 'k')"
-    changes = {"new": protect, "again": protect, "ended": "fence_unprotect('{}')",
-               "warns": "fence_protect_mode('{}', 'warn')",
-               "opens": "fence_protect_columns('{}', NULL, 'anyone')"}
-    for table in [*changes, "patient"]:
+@pytest.mark.every_build
+def test_a_change_of_protection_waits_in_tries(db, edition):
+    unprotect = "SELECT fence_unprotect('{}')"
+    waiting = {"new": PROTECT, "again": PROTECT, "ended": unprotect,
+               "warns": "SELECT fence_protect_mode('{}', 'warn')",
+               "opens": "SELECT fence_protect_columns('{}', NULL, 'anyone')",
+               "mended": "SELECT fence_internal.protect_partitions('{}')" if edition == "sql"
+               else "SELECT fence_internal.complete_triggers('{}'::regclass, false)"}
+    changes = {**waiting, "cancelled": unprotect, "hasty": "SET lock_timeout = 1;" + unprotect,
+               "patient": "SET lock_timeout = '1h';" + unprotect,
+               "timed": "SET statement_timeout = 5500;" + unprotect,
+               # The server starts no timer here, as if it had reported only the lock's timeout.
+               "untimed": "DO $$BEGIN SET statement_timeout = 1; PERFORM fence_unprotect('{}');"
+                          " END$$"}
+    for table in changes:
         db.observer.execute(f"CREATE TABLE {table}(n int) PARTITION BY LIST (n);"
-                            f" CREATE TABLE {table}_part PARTITION OF {table} DEFAULT")
-        if table != "new":
-            db.ask(f"SELECT {protect.format(table)}")
-    writer = db.connect()
+                            f" CREATE TABLE {table}_a PARTITION OF {table} FOR VALUES IN (1);"
+                            f" CREATE TABLE {table}_b PARTITION OF {table} DEFAULT;"
+                            + (PROTECT.format(table) if table != "new" else ""))
+    db.observer.execute("DROP TRIGGER fence_truncate ON mended_a;"
+                        " DROP TRIGGER fence_truncate ON mended_b")
+    writer, began = db.connect(), time.monotonic()
     with writer.transaction():
-        writer.execute("LOCK new, again_part, ended, warns_part, opens, patient"
-                       " IN ROW EXCLUSIVE MODE")
-        patient = db.start("SET lock_timeout = '1h'; SELECT fence_unprotect('patient')")
-        for call in [Background(db.ask, f"SELECT {change.format(table)}", db.connect())
-                     for table, change in changes.items()]:
-            assert call.get() == "55P03" and "repeat the call" in call.error.diag.message_hint
-    assert patient.get() == "done"
+        writer.execute(f"LOCK {', '.join(f'{table}_b' for table in changes)} IN ROW EXCLUSIVE MODE")
+        calls = {table: Change(db, change.format(table)) for table, change in changes.items()}
+        assert calls["hasty"].get() == "55P03"
+        assert "repeat the call" in calls["hasty"].error.diag.message_hint
+        calls["cancelled"].wait_until_in("PgSleep")
+        assert time.monotonic() - began >= 5
+        wait_until(lambda: calls["cancelled"].session.cancel() or calls["cancelled"].done())
+        assert {calls[table].get() for table in ("cancelled", "timed", "untimed")} == {"57014"}
+        for event in "PgSleep", "relation", "PgSleep":
+            calls["new"].wait_until_in(event)
+        for table in waiting:  # A failed try has released the parent and the other partition.
+            assert Change(db, f"BEGIN; LOCK ONLY {table}, {table}_a IN ROW EXCLUSIVE MODE;"
+                              " COMMIT").get() == "done"
+    for table in waiting:
+        assert (calls[table].get(), calls[table].reports) == ("done", ["LOG", "WARNING"]), table
+    assert (calls["patient"].get(), calls["patient"].reports) == ("done", ["LOG"])
     with db.observer.transaction():
-        db.ask(f"SELECT {protect.format('new')}")
+        db.ask(PROTECT.format("new"))
         assert db.ask("SHOW lock_timeout") == "0"
+
+
+@STILL_WAITING
+@EACH_EDITION
+@pytest.mark.long
+@pytest.mark.parametrize("seconds, long_tries", [(30, 1), (60, 2)])
+def test_an_owner_works_on_while_its_table_waits_for_protection(db, seconds, long_tries):
+    db.observer.execute("CREATE TABLE job()")
+    program = Program([sys.executable, "-c", OWNER, db.server.dsn(dbname=db.database)],
+                      environment={"PYTHONPATH": f"{TOP}/client/python"})
+    db.exits.callback(program.kill)
+
+    def await_a_write():
+        wait_for_count(lambda: db.ask(rows), db.ask(rows) + 1)
+
+    rows, writer = "SELECT count(*) FROM job", db.connect()
+    await_a_write()
+    with writer.transaction():
+        writer.execute("INSERT INTO job DEFAULT VALUES")
+        began, call = time.monotonic(), Change(db, PROTECT.format("job"))
+        while time.monotonic() - began < seconds:
+            await_a_write()
+        wait_until(lambda: call.reports.count("WARNING") == long_tries)
+        assert time.monotonic() - began >= 5 + 64 * (long_tries - 1)
+    assert (call.get(), call.reports) == ("done", ["LOG", "WARNING"] * long_tries)
+    await_a_write()
+    assert db.ask("SELECT epoch FROM fence_leases WHERE key = 'k'") == 1
+
+
+@STILL_WAITING
+@pytest.mark.long
+@pytest.mark.parametrize("edition", ["sql"])  # The extension keeps triggers that are right.
+def test_the_second_of_two_migrations_lets_writers_pass_while_it_waits_for_a_reader(db):
+    db.observer.execute("CREATE TABLE job()")
+    first, reader = db.connect(), db.connect()
+    reader.execute("BEGIN; TABLE job")
+    first.execute("BEGIN;" + PROTECT.format("job"))
+    second = db.start(PROTECT.format("job"))
+    first.execute("COMMIT")
+    assert Change(db, "BEGIN; LOCK job IN ROW EXCLUSIVE MODE; COMMIT").get() == "done"
+    reader.execute("COMMIT")
+    assert second.get() == "done"
