@@ -154,6 +154,7 @@ for nanoseconds in range(1, 5000):
       for engine in ("sqlite", "postgresql")),
     *(pytest.param(one.values[0].replace(".", "_"), engine, *one.values, marks=one.marks)
       for engine, first in (("postgresql", 1), ("sql", 2)) for one in marked(VERSIONS[first:]))])
+@pytest.mark.expects_in_log("still waiting .* set lock_timeout")
 def test_a_program_for_a_release_runs_unchanged(release, place, bank, start):
     if release == "0_3_0":
         pytest.importorskip("psycopg_pool")

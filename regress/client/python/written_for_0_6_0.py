@@ -118,6 +118,17 @@ def outlast_an_outage(session):
         assert fields["host"] and fields["duration_ms"] > 0
 
 
+def protect_beside_a_long_transaction():
+    with psycopg.connect(WHERE) as migration, psycopg.connect(WHERE) as writer:
+        if migration.info.parameter_status("is_superuser") != "on":
+            return  # An application's role may not create a table.
+        migration.execute("CREATE TABLE busy(); COMMIT")
+        writer.execute("INSERT INTO busy DEFAULT VALUES")
+        with ThreadPoolExecutor() as threads:
+            threads.submit(writer.execute, "SELECT pg_sleep(6); COMMIT")
+            migration.execute("SELECT fence.fence_protect('busy', 'bank', key => 'busy')")
+
+
 async def with_asyncio():
     async def find():
         return current_owner()
@@ -155,6 +166,7 @@ async def with_asyncio():
     assert await lead_async(connect_async, "bank", 70, fail, lease=60, retry=True) is True
 
 
+protecting = None if SQLITE else ThreadPoolExecutor().submit(protect_beside_a_long_transaction)
 raised(ValueError, Session, connect, max_connections=2)
 with Session(connect, "1min", "first", max_connections=3) as first, Session(connect, 60) as second:
     make_owners_current(first)
@@ -166,4 +178,5 @@ assert lead(connect, "bank", 65, fail_at_first, lease=60, retry=True) is True
 logged(event="work-failed", key="65")
 if not SQLITE:
     asyncio.run(with_asyncio())
+    protecting.result()
 print("done")
