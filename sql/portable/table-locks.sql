@@ -44,6 +44,7 @@ CREATE FUNCTION fence_internal.lock_for_protect(root regclass)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   FOR pass IN 1..2 LOOP
+    PERFORM fence_internal.require_relation(root);  -- It may have been dropped during the wait.
     EXECUTE format('LOCK %s IN %s EXCLUSIVE MODE', root, CASE WHEN EXISTS (
         SELECT FROM fence_internal.tree(root) AS c JOIN pg_trigger AS g ON g.tgrelid = c.oid
         WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc)
