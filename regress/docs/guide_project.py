@@ -88,6 +88,7 @@ class Project(contextlib.ExitStack):
                 "PGDATABASE": self.database, "DATABASE_URL": f"postgresql:///{self.database}",
                 "DJANGO_SETTINGS_MODULE": "mysite.settings",
                 "HOME": str(self.folder), "XDG_RUNTIME_DIR": str(self.folder), **variables})
+        self.callback(assert_no_false_warning, program)
         self.callback(program.end)
         self.callback(signal_group, program, signal.SIGKILL)
         return program
@@ -120,6 +121,10 @@ class Project(contextlib.ExitStack):
 
     def answer_quote(self, pid, cents):
         (self.folder / f"quote.{pid}").write_text(str(cents))
+
+
+def assert_no_false_warning(program):
+    assert not re.findall(".*(?:is done, although|on_commit callback has).*", program.said())
 
 
 def signal_group(program, number):
