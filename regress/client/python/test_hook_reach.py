@@ -52,13 +52,16 @@ async def test_a_hook_refuses_the_block_of_another_copy(place, stage, copy, driv
     stage.stored("2 3")
 
 
-def test_each_copy_can_have_an_engine_of_its_own(place, stage, copy):
+def test_each_copy_can_have_an_engine_of_its_own(place, stage, copy, request):
     from sqlalchemy import NullPool, create_engine
     from sqlalchemy.orm import Session
     Note = note_class()
     first, second = (one.follow_owner(create_engine(
         "postgresql+psycopg://", creator=lambda: psycopg.connect(place[1]), poolclass=NullPool))
         for one in (fencedb, copy))
+    # The listener belongs to the dialect's class, where it would turn off later tests' pipelines.
+    request.addfinalizer(lambda: second.dialect.dispatch.do_execute.parent_listeners.remove(
+        copy._hook.adapter_sqlalchemy.listener_for("do_execute")))
     with Session(second) as orm, pytest.raises(copy.Refused), own(copy, place):
         orm.add(Note(n=1))
         orm.commit()

@@ -170,6 +170,7 @@ def raise_time_limit(_, frame):
 
 @NOT_ON_SQLITE
 @pytest.mark.long(but="postgresql")
+@pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")  # in a __del__
 @pytest.mark.timeout(method="thread")  # The other method needs SIGALRM.
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("framework", ["django", "sqlalchemy", "pool_manual"])
@@ -199,7 +200,8 @@ async def test_a_signals_handler_raises_at_random_moments(place, stage, session,
 
     stage.rows("SELECT fence_protect('note', 'app', key => 'a')")
     chance, notes, committed, interrupted = random.Random(seed), itertools.count(), set(), []
-    async with HOOKED[framework]().open(place[1]) as application, contextlib.AsyncExitStack() as end:
+    async with contextlib.AsyncExitStack() as end:
+        application = await end.enter_async_context(HOOKED[framework]().open(place[1]))
         end.callback(signal.signal, signal.SIGALRM, signal.signal(signal.SIGALRM, raise_time_limit))
         end.callback(signal.setitimer, signal.ITIMER_REAL, 0)
         with session.acquire("app", "a"):
@@ -213,7 +215,7 @@ async def test_a_signals_handler_raises_at_random_moments(place, stage, session,
                         written = await write_under_limit(limit)
                     committed.add(written)
                 except Exception as error:
-                    assert re.search("connection.* (closed|broke|lost)|reconnect", str(error)), error
+                    assert re.search("connection.* (closed|broke)|reconnect", str(error)), error
     assert interrupted and committed <= set(stage.notes())
     stage.assert_no_open_transaction()
 

@@ -87,7 +87,8 @@ test('results and errors are the same as without an owner', async (t) => {
   const queries = ['SELECT 1.5::float8 AS a, NULL AS b', 'SELECT WHERE false', 'SELECT $1',
     'SELECT wrong', { text: 'SELECT 1.5::numeric', binary: true, rowMode: 'array' },
     { text: 'SELECT $1::int', values: [7], binary: true }, { text: 'SELECT 1', values: 'wrong' },
-    { text: 'SELECT $1::int', values: [1, 2] }, { text: 'SELECT $1', values: Array(66_000).fill(1) },
+    { text: 'SELECT $1::int', values: [1, 2] },
+    { text: 'SELECT $1', values: Array(66_000).fill(1) },
     // The oldest pg hangs after this error, even without an owner.
     ...process.env.OLDEST_PG ? [] : [{ text: insert('$1'), values: [{ toPostgres: fail }] }],
     { text: 'SELECT 1', types: { getTypeParser: () => fail } }];
