@@ -60,7 +60,8 @@ void replace_timeout(const Refusal* refusal) {
 void explain_busy_table(const Refusal*) {
   if (geterrcode() == ERRCODE_LOCK_NOT_AVAILABLE) {
     errhint(
-        "repeat the call when the transactions that use the table have ended, or set lock_timeout "
+        "repeat the call when the transactions that use the table have ended, or raise "
+        "lock_timeout "
         "to wait longer");
   }
 }

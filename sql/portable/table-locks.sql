@@ -22,7 +22,7 @@ BEGIN
     EXCEPTION WHEN lock_not_available THEN
       IF callers_timeout <> '0' THEN
         RAISE lock_not_available USING MESSAGE = SQLERRM,
-          HINT = 'repeat the call when the transactions that use the table have ended, or set'
+          HINT = 'repeat the call when the transactions that use the table have ended, or raise'
             ' lock_timeout to wait longer';
       END IF;
     END;

@@ -33,7 +33,8 @@ def many_failures(count):
 job a
   write 0
   level {count // 2}
-    {ERRORS['22012']} => 22012
+    transaction => 22012
+      {ERRORS['22012']}
     transaction => failed
       write 1
       fail

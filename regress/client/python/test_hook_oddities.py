@@ -25,6 +25,17 @@ async def test_a_write_after_an_abandoned_stream_is_stored(place, stage, session
             stage.stored("1")
 
 
+@pytest.mark.parametrize("step", ["watch", "remove"])
+def test_a_time_limit_in_the_hooks_steps_leaks_no_connection(place, step):
+    from psycopg_pool import ConnectionPool
+    hook = fencedb._hook.adapter_psycopg.SyncConnection
+    with fencedb.follow_owner(ConnectionPool(place[1], min_size=1, open=False)) as pool:
+        with patch.object(hook, step, side_effect=TimeoutError), pytest.raises(TimeoutError):
+            pool.putconn(pool.getconn())
+        with pool.connection(LONGEST) as db:
+            assert db.execute("SELECT 1").fetchone() == (1,)
+
+
 @in_loop
 async def test_a_stream_commits_although_its_end_was_not_read(place, stage, session):
     async with HOOKED["pool"]().open(place[1]) as app, app.connect(autocommit=True) as db:

@@ -81,10 +81,11 @@ def warn_if_it_overwrites(block: Block, cursor: Any, query: Any) -> None:
     """An INSERT stays silent, because callbacks queue their tasks that way."""
     tag = getattr(cursor.cursor, "statusmessage", None) or ""  # It tells what follows a WITH.
     if any(map(OVERWRITE.match, [tag, *statements_in(text_of(query, cursor.db.connection))])):
-        warn_once("an on_commit callback has updated or deleted rows after its block in namespace"
-                  f" '{block.ownership.lease.name[0]}' had ended, so it can overwrite the key's"
-                  " next owner",
-                  "write in the transaction, take the key again, or use fencedb.unfenced()")
+        warn_once("an on_commit callback has sent an UPDATE, DELETE or MERGE after its block in"
+                  f" namespace '{block.ownership.lease.name[0]}' had ended, so it can overwrite the"
+                  " key's next owner",
+                  "write in the transaction, or take the key again in the callback; if the write"
+                  " needs no key, run it in fencedb.unfenced()")
 
 
 def call(cursor: Any, own: Own, *arguments: Any, **options: Any) -> Any:

@@ -24,15 +24,39 @@ class Lender:
             earlier.remove()
         return kind(db, self.require_owner, self.owner)
 
-    def putconn(self, conn: Any) -> Any:
-        if hooked := vars(conn).get(HOOKED):
-            return hooked.give_back(lambda: self.own["putconn"](conn))
-        return self.own["putconn"](conn)
+    def unhook(self, db: Any, putconn: Callable[[], Any]) -> Any:
+        hooked = vars(db).get(HOOKED)
+        return hooked.give_back(putconn) if hooked else putconn()
 
 
 class SyncLender(Lender):
+    """If a signal's handler raises in its own steps, the pool must not lose the connection."""
+
     def getconn(self, timeout: float | None = None) -> Any:
-        return self.hook(SyncConnection, self.own["getconn"](timeout)).db
+        db = self.own["getconn"](timeout)
+        try:
+            return self.hook(SyncConnection, db).db
+        except BaseException:
+            self.discard(db)
+            raise
+
+    def putconn(self, conn: Any) -> None:
+        def put() -> None:
+            nonlocal is_lent
+            is_lent = False
+            self.own["putconn"](conn)
+
+        is_lent = True
+        try:
+            self.unhook(conn, put)
+        finally:
+            if is_lent:
+                self.discard(conn)
+
+    def discard(self, db: Any) -> None:
+        """Makes the pool replace a connection that may be half hooked."""
+        db.pgconn.finish()
+        self.own["putconn"](db)
 
     @contextmanager
     def connection(self, timeout: float | None = None) -> Iterator[Any]:
@@ -50,6 +74,9 @@ class SyncLender(Lender):
 class AsyncLender(Lender):
     async def getconn(self, timeout: float | None = None) -> Any:
         return self.hook(AsyncConnection, await self.own["getconn"](timeout)).db
+
+    def putconn(self, conn: Any) -> Any:
+        return self.unhook(conn, lambda: self.own["putconn"](conn))
 
     @asynccontextmanager
     async def connection(self, timeout: float | None = None) -> AsyncIterator[Any]:
