@@ -1064,7 +1064,7 @@ END IF;
 --            exclusive  the next one, for an instant  waits until that place is left
 --   waiting  shared     a waiter in fence_acquire     shows that there is a queue
 --   turn     shared     the same                      shows that no earlier campaign is left
---   deadline shared     an acquire or depose          shows until when it is not evicted
+--   deadline shared     an acquire, lock or depose    shows until when it is not evicted
 --   renewing shared     fence_renew_many              shows that it may hold rows of leases
 --   renewer  shared     the same, under a savepoint   shows which session has that subtransaction
 --   lease    shared     the commit of a renewal, or   makes fence_renew_many leave the key out
@@ -1079,11 +1079,12 @@ END IF;
 -- block with an EXCEPTION clause is a subtransaction, which passes its locks to the transaction or
 -- savepoint that has those writes. So every lock that matters after its call is taken in such a
 -- block. A block that writes nothing takes no transaction ID.
--- [no search_path]
+-- [PUBLIC may execute] It has only its caller's privileges.
+-- [no search_path] It qualifies every name.
 CREATE OR REPLACE FUNCTION fence_internal.keep_lock(id bigint) RETURNS boolean STRICT LANGUAGE
   plpgsql AS $$
 BEGIN
-  RETURN pg_advisory_xact_lock_shared(id) IS NOT NULL;
+  RETURN pg_catalog.pg_advisory_xact_lock_shared(id) IS NOT NULL;
 EXCEPTION WHEN OTHERS THEN
   RAISE;
 END $$;
@@ -3388,8 +3389,8 @@ BEGIN
     DO UPDATE SET epoch = excluded.epoch, label = excluded.label, since = excluded.since;
   END IF;
 END $$;
--- The queue of the callers of fence_acquire. Each holds a numbered lock, its ticket, until its
--- transaction ends.
+-- The queue of the callers of fence_acquire and fence_lock. Each holds a numbered lock, its ticket,
+-- until its transaction ends.
 
 -- Two callers that arrive at once may share a number. The lock is only tried, because a third may
 -- already be waiting for it.
@@ -3472,7 +3473,44 @@ EXCEPTION
   WHEN lock_not_available OR deadlock_detected THEN
     RETURN false;
 END $$;
--- Taking a key without being told an epoch, and fence_acquire, which waits to do so.
+
+-- Whether this waiter waits for itself, and has the highest pid among the waiters on the way, so
+-- that only one of them gives up. A waiter polls, so the server does not know that it waits for the
+-- key's holder. Its ticket must match its waiting lock, or an application's locks could pass for
+-- them.
+CREATE OR REPLACE FUNCTION fence_internal.is_deadlocked() RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN EXISTS (
+    WITH RECURSIVE held AS MATERIALIZED (TABLE fence_internal.lock),
+    walk(pid, is_start) AS (
+      SELECT pg_backend_pid(), true
+      UNION
+      SELECT unnest(CASE
+          WHEN key.holders IS NULL THEN pg_blocking_pids(w.pid)
+          WHEN w.pid <= pg_backend_pid() THEN key.holders END), false
+      FROM walk AS w, LATERAL (
+        SELECT array_agg(h.pid) FROM held AS h
+        WHERE h.pid <> w.pid AND NOT h.is_ticket AND h.id = ANY (ARRAY(
+          SELECT l.id # 1 FROM held AS l
+          WHERE l.pid = w.pid AND NOT l.is_ticket AND (l.id # 1) & 2147483647 = ANY (ARRAY(
+            SELECT t.queue FROM held AS t WHERE t.pid = w.pid AND t.is_ticket))))) AS key(holders))
+    SELECT FROM walk AS w WHERE w.pid = pg_backend_pid() AND NOT w.is_start);
+END $$;
+
+-- It must see the cycle twice, because a holder can commit during the walk and return as a waiter.
+CREATE OR REPLACE FUNCTION fence_internal.check_deadlock(me fence_internal.claimant)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  IF fence_internal.is_deadlocked() AND fence_internal.is_deadlocked() THEN
+    RAISE deadlock_detected
+        USING MESSAGE = format('deadlock detected while waiting for key "%s/%s"%s',
+            fence_internal.plain(me.ns, 64),
+            fence_internal.plain(me.key, 64),
+            fence_internal.held_by(fence_internal.lockers(me))),
+      HINT = 'retry the transaction; to avoid this, lock keys in sorted order and before any row';
+  END IF;
+END $$;
+-- Taking a key without being told an epoch, and fence_acquire and fence_lock, which wait to do so.
 
 -- [no search_path]
 CREATE OR REPLACE FUNCTION fence_internal.owners_label(r fence_internal.record)
@@ -3611,6 +3649,9 @@ RETURN floor(ln(1 + greatest(fence_internal.ms_since(began), 0) / 1e4::float8) /
 -- Waits for the caller's turn, locks the key, and evicts its holders. Returns its record, and the
 -- rest of that eviction. Behind a claim that the installer cannot evict, it returns that instead,
 -- and has not locked the key. The wrapper then calls again, with the due_ms of its own attempt.
+--
+-- lease_ms is NULL for fence_lock. That sends no notices, because it stores no lease that could
+-- outlive its client. Its caller often has other locks, so it looks for a deadlock instead.
 -- [no search_path]
 CREATE OR REPLACE FUNCTION fence_internal.await_turn(me fence_internal.claimant, lease_ms bigint,
   wait_ms bigint, began timestamptz, due_ms bigint, OUT locked boolean, OUT r fence_internal.record,
@@ -3647,14 +3688,13 @@ BEGIN
       PERFORM fence_internal.check_home(me.ns);
       missed_ms := fence_internal.missed_ms(r);
       -- A key that is used without leases has none to miss.
-      IF missed_ms > 0 AND lease_ms = 0 THEN
+      IF missed_ms > 0 AND coalesce(lease_ms, 0) = 0 THEN
         PERFORM FROM fence_internal.lease AS l
         WHERE (l.namespace, l.key, l.epoch) = (r.namespace, r.key, r.epoch) AND l.length_ms > 0;
         missed_ms := CASE WHEN FOUND THEN missed_ms ELSE 0 END;
       END IF;
     END IF;
     left_ms := greatest(fence_internal.lease_left_ms(r), missed_ms);
-    free_since := CASE left_ms WHEN 0 THEN coalesce(free_since, clock_timestamp()) END;
     IF ahead > 0 THEN
       ahead := fence_internal.places_ahead(me, arrival, NULL);
       IF ahead > 0 AND left_ms = 0 THEN
@@ -3668,11 +3708,15 @@ BEGIN
       AND (fence_internal.is_free(fence_internal.waiting_lock(me.ns, me.key))
         OR fence_internal.is_first(me, ticket))
     THEN
+      free_since := coalesce(free_since, clock_timestamp());
       attempt := fence_internal.lock_if_free(me, free_since,
         fence_internal.ms_since(free_since) + greatest(least(patience_ms, due_ms), 20));
       EXIT WHEN attempt.locked;
       CONTINUE WHEN fence_internal.lease_left_ms(fence_internal.read_record(me)) > 0;
       rest := fence_internal.begin_on_claimants(me, true);
+    ELSE
+      -- An attempt lasts as long as those before it, so the time in the queue must not count.
+      free_since := NULL;
     END IF;
     -- Nothing wakes an attempt when the lease of an uncommitted claim ends.
     due_ms := CASE WHEN has_turn AND fence_internal.is_honoured(me) THEN 1000 END;
@@ -3717,7 +3761,11 @@ BEGIN
     -- Only a failed send tells a function that its client has gone. Such a waiter would keep the
     -- key idle for a whole lease.
     IF fence_internal.notices_due(began) > told THEN
-      RAISE NOTICE 'fence_acquire is waiting for the key';
+      IF lease_ms IS NULL THEN
+        PERFORM fence_internal.check_deadlock(me);
+      ELSE
+        RAISE NOTICE 'fence_acquire is waiting for the key';
+      END IF;
       told := fence_internal.notices_due(began);
     END IF;
     IF blocks THEN
@@ -3728,7 +3776,7 @@ BEGIN
       RETURN;
     END IF;
   END LOOP;
-  IF ticket IS NOT NULL THEN
+  IF ticket IS NOT NULL AND lease_ms IS NOT NULL THEN
     RAISE NOTICE 'fence_acquire has finished waiting for the key';
     -- The notice before this one may be minutes old. If the client has gone since, its host needs a
     -- moment to reset the connection, so that the next notice fails.
@@ -3749,20 +3797,51 @@ BEGIN
   END IF;
 END $$;
 
+-- Takes the key, whose record was r. The other arguments are as for await_turn.
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.take_in_turn(me fence_internal.claimant,
+  r fence_internal.record,
+  lease_ms bigint, wait_ms bigint, began timestamptz, due_ms bigint, remaining_ms bigint)
+RETURNS fence_internal.outcome LANGUAGE plpgsql AS $$
+DECLARE
+  minted pg_catalog.text := gen_random_uuid();
+  evicted bigint := 0;
+  ticket integer;
+  rest fence_internal.eviction[];
+  awaited pg_catalog.record;
+  taken pg_catalog.record;
+BEGIN
+  me.writer := fence_internal.writer_hash(minted);
+  IF NOT (fence_internal.is_ownerless(r) AND fence_internal.lock_if_idle(r)) THEN
+    PERFORM fence_internal.admit(me, 'own'),
+      CASE WHEN NOT fence_internal.reads_latest() THEN fence_internal.check_isolation(me) END;
+    awaited := fence_internal.await_turn(me, lease_ms, wait_ms, least(began, clock_timestamp()),
+      due_ms);
+    rest := awaited.rest;
+    IF NOT awaited.locked THEN
+      RETURN ROW(NULL::jsonb, rest);
+    END IF;
+    r := awaited.r;
+    evicted := awaited.evicted;
+    ticket := awaited.ticket;
+  END IF;
+  taken := fence_internal.take_over(me, r, minted, coalesce(lease_ms, 0),
+    current_setting('application_name'), evicted);
+  IF ticket IS NOT NULL AND lease_ms IS NOT NULL THEN  -- over TCP, only the second send fails
+    RAISE NOTICE 'fence_acquire has claimed the key';
+  END IF;
+  RETURN ROW(jsonb_build_object('epoch', taken.minted::text, 'writer', minted,
+    'last', taken.last::text, 'remaining_ms', remaining_ms), rest);
+END $$;
+
 -- [PUBLIC may execute] It checks what its released function does.
 CREATE OR REPLACE FUNCTION fence_internal.acquire(invoker fence_internal.invoker, namespace text,
   key text,
   lease_ms bigint, wait_ms bigint, began timestamptz, due_ms bigint)
 RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
-  minted pg_catalog.text := gen_random_uuid();
-  me fence_internal.claimant := ROW(namespace, key, 0::bigint, fence_internal.writer_hash(minted));
+  me fence_internal.claimant := ROW(namespace, key, 0::bigint, NULL::bytea);
   r fence_internal.record := fence_internal.read_record(me);
-  evicted bigint := 0;
-  ticket integer;
-  rest fence_internal.eviction[];
-  awaited pg_catalog.record;
-  taken pg_catalog.record;
 BEGIN
   IF NOT fence_internal.may_call(invoker, 'fence.fence_acquire(text, text, bigint, bigint)') THEN
     PERFORM fence_internal.refuse_call('fence.fence_acquire(text, text, bigint, bigint)');
@@ -3782,26 +3861,7 @@ BEGIN
         'pass the longest time to wait in milliseconds, or 0 for no wait'], me.ns,
         me.key);
   END IF;
-  IF NOT (fence_internal.is_ownerless(r) AND fence_internal.lock_if_idle(r)) THEN
-    PERFORM fence_internal.admit(me, 'own'),
-      CASE WHEN NOT fence_internal.reads_latest() THEN fence_internal.check_isolation(me) END;
-    awaited := fence_internal.await_turn(me, lease_ms, wait_ms, least(began, clock_timestamp()),
-      due_ms);
-    rest := awaited.rest;
-    IF NOT awaited.locked THEN
-      RETURN ROW(NULL::jsonb, rest);
-    END IF;
-    r := awaited.r;
-    evicted := awaited.evicted;
-    ticket := awaited.ticket;
-  END IF;
-  taken := fence_internal.take_over(me, r, minted, lease_ms, current_setting('application_name'),
-    evicted);
-  IF ticket IS NOT NULL THEN  -- over TCP, only the second send fails
-    RAISE NOTICE 'fence_acquire has claimed the key';
-  END IF;
-  RETURN ROW(jsonb_build_object('epoch', taken.minted::text, 'writer', minted,
-    'last', taken.last::text, 'remaining_ms', lease_ms), rest);
+  RETURN fence_internal.take_in_turn(me, r, lease_ms, wait_ms, began, due_ms, lease_ms);
 END $$;
 
 -- [no search_path] It qualifies every name.
@@ -3834,6 +3894,70 @@ BEGIN
 EXCEPTION WHEN SQLSTATE 'ZF016' THEN
   GET STACKED DIAGNOSTICS detail = PG_EXCEPTION_DETAIL;
   RETURN detail::jsonb || jsonb_build_object('owned', false);
+END $$;
+
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE OR REPLACE FUNCTION fence_internal.lock_for_transaction(invoker fence_internal.invoker,
+  namespace text,
+  key text, lease_ms bigint, wait_ms bigint, began timestamptz, due_ms bigint)
+RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := ROW(namespace, key, 0::bigint, NULL::bytea);
+  r fence_internal.record := fence_internal.read_record(me);
+BEGIN
+  IF NOT fence_internal.may_call(invoker, 'fence.fence_lock(text, text, bigint, bigint)') THEN
+    PERFORM fence_internal.refuse_call('fence.fence_lock(text, text, bigint, bigint)');
+  END IF;
+  -- A key that has a record has a valid name.
+  IF (lease_ms BETWEEN 100 AND 86400000 AND r.key IS NOT NULL
+    AND wait_ms BETWEEN 0 AND 86400000 AND fence_internal.reads_latest()) IS NOT TRUE
+  THEN
+    PERFORM fence_internal.arguments(namespace, key),
+      fence_internal.require(lease_ms BETWEEN 100 AND 86400000,
+        ARRAY['ZF010', 'out_of_range: lease_ms must be an integer from 100 to 86400000',
+          'pass the longest time in milliseconds that the transaction needs, or leave it out for'
+          ' 30 s'], me.ns, me.key),
+      fence_internal.require(wait_ms BETWEEN 0 AND 86400000, ARRAY['ZF010',
+        'out_of_range: wait_ms must be an integer from 0 to 86400000',
+        'pass the longest time to wait in milliseconds, or 0 for no wait'], me.ns,
+        me.key),
+      fence_internal.require(fence_internal.reads_latest(), ARRAY['ZF012',
+        'configuration: cannot lock %1$s in a REPEATABLE READ or SERIALIZABLE transaction, whose'
+        ' snapshot could miss the previous holder''s last writes',
+        'begin the transaction with BEGIN ISOLATION LEVEL READ COMMITTED'], me.ns, me.key);
+  END IF;
+  IF pg_current_xact_id_if_assigned() IS NOT NULL THEN
+    SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;  -- An append then has its assertion.
+    PERFORM fence_internal.require((fence_internal.own_assertion(me)).claimed IS NOT FALSE,
+      ARRAY['ZF012',
+        'configuration: cannot lock %1$s because this transaction has already asserted it',
+        'leave out fence_lock where you own the key, as inside an owner''s block of a client'],
+        me.ns, me.key);
+  END IF;
+  RETURN fence_internal.take_in_turn(me, r, NULL, wait_ms, began, due_ms, lease_ms);
+END $$;
+
+-- It stores what an acquire without a lease does. Only the deadline lock shows its lease, which
+-- begins after the evictions.
+-- [no search_path] It qualifies every name.
+CREATE OR REPLACE FUNCTION fence.fence_lock(namespace text, key text,
+  lease_ms bigint DEFAULT 30000, wait_ms bigint DEFAULT 60000)
+RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+  began pg_catalog.timestamptz := pg_catalog.clock_timestamp();
+  due_ms bigint;
+  done fence_internal.outcome;
+BEGIN
+  LOOP
+    done := fence_internal.lock_for_transaction(current_user, namespace, key, lease_ms, wait_ms,
+      began, due_ms);
+    IF done.evictions IS NOT NULL THEN
+      due_ms := (fence_internal.evict_as_caller(done.evictions)).due_ms;
+    END IF;
+    EXIT WHEN done.result IS NOT NULL;
+  END LOOP;
+  RETURN CASE
+    WHEN fence_internal.keep_lock(fence_internal.deadline_lock(lease_ms)) THEN done.result END;
 END $$;
 -- fence_campaign, which waits in line between its calls, and fence_depose.
 
@@ -7022,6 +7146,7 @@ BEGIN ATOMIC
     -- Leases
     ('fence_acquire',              'write', true,  true),
     ('try_fence_acquire',          'write', true,  true),
+    ('fence_lock',                 'write', true,  true),
     ('fence_renew',                'write', true,  true),
     ('fence_release',              'write', true,  true),
     ('fence_campaign',             'write', true,  true),
@@ -7328,6 +7453,7 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.place_counts(timestamptz, bigint)',
     'fence_internal.places()',
     'fence_internal.site_of_primary()',
+    'fence_internal.keep_lock(bigint)',
     'fence_internal.key_lock(text, text)',
     'fence_internal.renewing_lock()',
     'fence_internal.deadline_lock(bigint)',
@@ -7376,6 +7502,8 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.ms_since(timestamptz)',
     'fence_internal.acquire(fence_internal.invoker, text, text, bigint, bigint, timestamptz,'
       ' bigint)',
+    'fence_internal.lock_for_transaction(fence_internal.invoker, text, text, bigint, bigint,'
+      ' timestamptz, bigint)',
     'fence_internal.sessions()',
     'fence_internal.is_stalled(fence_internal.claimant, integer, timestamptz, bigint)',
     'fence_internal.is_unchanged(integer, timestamptz)',
@@ -7488,7 +7616,10 @@ DECLARE
       ' bigint)',
     'fence_internal.lock_if_idle(fence_internal.record)',
     'fence_internal.await_turn(fence_internal.claimant, bigint, bigint, timestamptz, bigint)',
+    'fence_internal.take_in_turn(fence_internal.claimant, fence_internal.record, bigint, bigint,'
+      ' timestamptz, bigint, bigint)',
     'fence.fence_acquire(text, text, bigint, bigint)',
+    'fence.fence_lock(text, text, bigint, bigint)',
     'fence_internal.latest_protection(regclass)',
     'fence_internal.is_overridden(regclass)'
   ];
@@ -9205,6 +9336,12 @@ COMMENT ON FUNCTION fence.fence_acquire(text, text, bigint, bigint) IS
 COMMENT ON FUNCTION fence.try_fence_acquire(text, text, bigint, bigint) IS
 'Takes a key like fence_acquire and adds "owned": true to the result. Instead of raising ZF016, it'
   ' returns "owned": false with the members of the error detail.';
+COMMENT ON FUNCTION fence.fence_lock(text, text, bigint, bigint) IS
+'Takes and asserts a key until the transaction ends, waiting up to wait_ms (0 to 86400000) for it,'
+  ' and returns {"epoch", "writer", "last", "remaining_ms"}. A waiter evicts the transaction only'
+  ' after lease_ms (100 to 86400000), and only if it is idle. Raises ZF016 if the key is still'
+  ' taken, and ZF012 where fence_acquire does, above READ COMMITTED, or if the transaction has'
+  ' asserted the key without taking it.';
 COMMENT ON FUNCTION fence.fence_renew(text, text, bigint, text, bigint) IS
 'Extends the owner''s lease to at least lease_ms (0, or 100 to 86400000) from the commit, and'
   ' returns {"remaining_ms"}. Raises one of ZF001 to ZF004 if the epoch and writer do not own the'

@@ -11,6 +11,9 @@ namespace reasons {
 const Reason bad_key_lease_ms = {
     Code::out_of_range, "lease_ms must be 0 or an integer from 100 to 86400000",
     "pass the lease duration in milliseconds, or 0 to let the next caller take over immediately"};
+const Reason bad_lock_lease_ms = {
+    Code::out_of_range, "lease_ms must be an integer from 100 to 86400000",
+    "pass the longest time in milliseconds that the transaction needs, or leave it out for 30 s"};
 const Reason bad_lease_wait_ms = {
     Code::out_of_range, "wait_ms must be an integer from 0 to 86400000",
     "pass the longest time to wait in milliseconds, or 0 for no wait"};
@@ -38,6 +41,11 @@ bool same_owner(const Claimant& left, const Claimant& right) noexcept {
 const Reason* judge_lease_ms(int64_t lease_ms) noexcept {
   const bool in_range = lease_ms >= least_key_lease_ms && lease_ms <= most_key_lease_ms;
   return in_range || lease_ms == 0 ? nullptr : &reasons::bad_key_lease_ms;
+}
+
+const Reason* judge_lock_lease_ms(int64_t lease_ms) noexcept {
+  return lease_ms != 0 && judge_lease_ms(lease_ms) == nullptr ? nullptr
+                                                              : &reasons::bad_lock_lease_ms;
 }
 
 const Reason* judge_lease_wait_ms(int64_t wait_ms) noexcept {

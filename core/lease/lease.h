@@ -14,9 +14,11 @@ namespace fence {
 constexpr int64_t default_key_lease_ms = 30000;
 constexpr int64_t least_key_lease_ms = 100;
 constexpr int64_t most_key_lease_ms = 86400000;  // also the longest wait
+constexpr int64_t default_lock_wait_ms = 60000;  // It outlasts one paused holder.
 
 // Whether an argument is in range. Returns nullptr if it is.
 const Reason* judge_lease_ms(int64_t lease_ms) noexcept;
+const Reason* judge_lock_lease_ms(int64_t lease_ms) noexcept;
 const Reason* judge_lease_wait_ms(int64_t wait_ms) noexcept;
 
 // A reading of the monotonic clock. Readings are comparable within one run, which ends when the
@@ -78,7 +80,8 @@ MintedWriter mint_writer(const unsigned char (&random)[16]) noexcept;
 // still claiming the key or is ahead in line. The owner's label must outlive the refusal.
 Refusal lease_refusal(const Record& record, int64_t remaining_ms, std::string_view label) noexcept;
 
-// The result of fence_acquire, or with `tried` that of a successful try_fence_acquire.
+// The result of fence_acquire and fence_lock, or with `tried` that of a successful
+// try_fence_acquire.
 void put_acquired(bool tried, int64_t epoch, const UuidText& writer, const LastIdx& last,
                   int64_t remaining_ms, JsonText* json) noexcept;
 // The result of fence_renew.
@@ -88,6 +91,7 @@ void put_not_renewed(int64_t index, const char* sqlstate, JsonText* json) noexce
 
 namespace reasons {
 extern const Reason bad_key_lease_ms;
+extern const Reason bad_lock_lease_ms;
 extern const Reason bad_lease_wait_ms;
 }  // namespace reasons
 

@@ -1,6 +1,6 @@
-// fence_acquire and try_fence_acquire. Callers queue on the lock that delegation_grant queues on.
-// The first of them sleeps until the lease ends and the campaigns that came before it have had
-// their turn, and then claims the key.
+// fence_acquire, try_fence_acquire and fence_lock. Callers queue on the lock that delegation_grant
+// queues on. The first of them sleeps until the lease ends and the campaigns that came before it
+// have had their turn, and then claims the key.
 #include "core/base/layer.h"
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/json.h"
@@ -23,6 +23,15 @@ namespace {
 constexpr int64_t longest_sleep_ms = 250;
 // Nor does a campaign that leaves the line or is passed.
 constexpr int64_t line_sleep_ms = 20;
+
+const Reason lock_isolation = {
+    Code::configuration,
+    "cannot lock %k in a REPEATABLE READ or SERIALIZABLE transaction, whose snapshot could miss "
+    "the previous holder's last writes",
+    "begin the transaction with BEGIN ISOLATION LEVEL READ COMMITTED"};
+const Reason lock_of_asserted = {
+    Code::configuration, "cannot lock %k because this transaction has already asserted it",
+    "leave out fence_lock where you own the key, as inside an owner's block of a client"};
 
 class Acquisition {
  public:
@@ -166,6 +175,24 @@ MintedWriter new_writer() {
   return mint_writer(random);
 }
 
+// Waits for the key and takes it. remaining_ms is only reported.
+Datum take_in_turn(Takeover* takeover, const RecordName& name, int64_t remaining_ms,
+                   int64_t wait_ms, bool tried) {
+  JsonResult json;
+  if (Acquisition(takeover, name, wait_ms).wait()) {
+    const MintedWriter writer = new_writer();
+    const LastIdx last = takeover->take(writer.hash, application_name);
+    put_acquired(tried, takeover->record().epoch, writer.text, last, remaining_ms, &json);
+    return json.as_jsonb();
+  }
+  const Label label = takeover->owners_label();
+  if (!tried) {
+    raise_error(takeover->refusal(label));
+  }
+  put_not_owned(takeover->refusal(label), &json);
+  return json.as_jsonb();
+}
+
 // (namespace, key, lease_ms, wait_ms)
 Datum acquire(FunctionCallInfo call, bool tried) {
   check_not_doomed();
@@ -175,19 +202,7 @@ Datum acquire(FunctionCallInfo call, bool tried) {
   const int64_t wait_ms = arguments.judged(3, judge_lease_wait_ms);
   admit_takeover(name);
   Takeover takeover(call, name, lease_ms);
-  JsonResult json;
-  if (Acquisition(&takeover, name, wait_ms).wait()) {
-    const MintedWriter writer = new_writer();
-    const LastIdx last = takeover.take(writer.hash, application_name);
-    put_acquired(tried, takeover.record().epoch, writer.text, last, lease_ms, &json);
-    return json.as_jsonb();
-  }
-  const Label label = takeover.owners_label();
-  if (!tried) {
-    raise_error(takeover.refusal(label));
-  }
-  put_not_owned(takeover.refusal(label), &json);
-  return json.as_jsonb();
+  return take_in_turn(&takeover, name, lease_ms, wait_ms, tried);
 }
 
 }  // namespace
@@ -195,5 +210,25 @@ Datum acquire(FunctionCallInfo call, bool tried) {
 FENCE_FUNCTION(fence_pg_acquire) { return acquire(fcinfo, false); }
 
 FENCE_FUNCTION(fence_pg_try_acquire) { return acquire(fcinfo, true); }
+
+// (namespace, key, lease_ms, wait_ms)
+FENCE_FUNCTION(fence_pg_lock) {
+  check_not_doomed();
+  Arguments arguments(fcinfo);
+  const RecordName name = arguments.record_name();
+  const int64_t lease_ms = arguments.judged(2, judge_lock_lease_ms);
+  const int64_t wait_ms = arguments.judged(3, judge_lease_wait_ms);
+  admit_takeover(name);
+  if (IsolationUsesXactSnapshot()) {
+    raise_error(about(name, lock_isolation));
+  }
+  if (is_only_asserted_here(name)) {  // It would wait for its own lease.
+    raise_error(about(name, lock_of_asserted));
+  }
+  // A stored lease would outlive a failover, and its release would fill the history.
+  Takeover takeover(fcinfo, name, 0);
+  takeover.hold_for_transaction(lease_ms);
+  return take_in_turn(&takeover, name, lease_ms, wait_ms, false);
+}
 
 }  // namespace fence

@@ -53,6 +53,13 @@ Takeover::Takeover(FunctionCallInfo call, const RecordName& name, int64_t lease_
   scope_.honour_for(Max(lease_ms, int64_t{settings.evict_after}));
 }
 
+void Takeover::hold_for_transaction(int64_t honoured_ms) {
+  if (layer(Layer::lock_stays_open)) {
+    scope_.keep_open();
+  }
+  scope_.honour_for(Max(honoured_ms, int64_t{settings.evict_after}));
+}
+
 // The record is read first, so a takeover between the two reads shows a free key, which is then
 // read again under the locks.
 bool Takeover::is_free() {

@@ -1,5 +1,5 @@
-// What fence_acquire and fence_campaign share: finding that no lease runs, locking the key, and
-// taking it at the next epoch.
+// What fence_acquire, fence_lock and fence_campaign share: finding that no lease runs, locking the
+// key, and taking it at the next epoch.
 #ifndef FENCE_PG_EXT_TAKEOVER_H
 #define FENCE_PG_EXT_TAKEOVER_H
 
@@ -21,6 +21,10 @@ NamespaceRule check_acquire_rule(const RecordName& name, const NamespaceRule& ru
 class Takeover {
  public:
   Takeover(FunctionCallInfo call, const RecordName& name, int64_t lease_ms);
+
+  // Before anything else. The key then stays locked until the transaction ends, also in a pipeline,
+  // and only a claim at a chosen epoch evicts the transaction within honoured_ms.
+  void hold_for_transaction(int64_t honoured_ms);
 
   // Whether no lease runs. Without the locks this is a hint only.
   bool is_free();

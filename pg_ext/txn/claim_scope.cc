@@ -202,6 +202,11 @@ bool is_claimed_here(const RecordName& name) {
   return found != nullptr && found->is_claimed();
 }
 
+bool is_only_asserted_here(const RecordName& name) {
+  const Assertion* found = transaction_state.assertions.find(name);
+  return found != nullptr && !found->is_claimed();
+}
+
 void check_earlier_assertion(const RecordName& name) {
   const Assertion* earlier = transaction_state.assertions.find(name);
   if (earlier == nullptr || earlier->is_claimed() || !layer(Layer::claim_rechecks)) {

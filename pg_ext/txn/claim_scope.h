@@ -18,6 +18,9 @@ class ClaimScope {
   // keys: how many the call names.
   ClaimScope(FunctionCallInfo call, int keys);
 
+  // Before anything else. It keeps a pipeline's first statement from committing at once.
+  void keep_open() { form_ = Form::open; }
+
   bool is_open() const { return form_ == Form::open || holds_by_rows(); }
   bool holds_by_rows() const { return form_ == Form::by_rows || form_ == Form::first_by_rows; }
 
@@ -73,6 +76,9 @@ class ClaimScope {
 
 // Whether this transaction has claimed or deleted the key, and so keeps others from it.
 bool is_claimed_here(const RecordName& name);
+
+// Whether it has asserted the key without claiming it.
+bool is_only_asserted_here(const RecordName& name);
 
 // Raises the refusal that the commit would, if the transaction has asserted the key and lost it. A
 // claim that replaced the assertion unchecked would let the writes made under it commit.

@@ -9,7 +9,7 @@
 --            exclusive  the next one, for an instant  waits until that place is left
 --   waiting  shared     a waiter in fence_acquire     shows that there is a queue
 --   turn     shared     the same                      shows that no earlier campaign is left
---   deadline shared     an acquire or depose          shows until when it is not evicted
+--   deadline shared     an acquire, lock or depose    shows until when it is not evicted
 --   renewing shared     fence_renew_many              shows that it may hold rows of leases
 --   renewer  shared     the same, under a savepoint   shows which session has that subtransaction
 --   lease    shared     the commit of a renewal, or   makes fence_renew_many leave the key out
@@ -24,10 +24,11 @@
 -- block with an EXCEPTION clause is a subtransaction, which passes its locks to the transaction or
 -- savepoint that has those writes. So every lock that matters after its call is taken in such a
 -- block. A block that writes nothing takes no transaction ID.
--- [no search_path]
+-- [PUBLIC may execute] It has only its caller's privileges.
+-- [no search_path] It qualifies every name.
 CREATE FUNCTION fence_internal.keep_lock(id bigint) RETURNS boolean STRICT LANGUAGE plpgsql AS $$
 BEGIN
-  RETURN pg_advisory_xact_lock_shared(id) IS NOT NULL;
+  RETURN pg_catalog.pg_advisory_xact_lock_shared(id) IS NOT NULL;
 EXCEPTION WHEN OTHERS THEN
   RAISE;
 END $$;

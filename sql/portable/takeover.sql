@@ -1,4 +1,4 @@
--- Taking a key without being told an epoch, and fence_acquire, which waits to do so.
+-- Taking a key without being told an epoch, and fence_acquire and fence_lock, which wait to do so.
 
 -- [no search_path]
 CREATE FUNCTION fence_internal.owners_label(r fence_internal.record)
@@ -130,6 +130,9 @@ RETURN floor(ln(1 + greatest(fence_internal.ms_since(began), 0) / 1e4::float8) /
 -- Waits for the caller's turn, locks the key, and evicts its holders. Returns its record, and the
 -- rest of that eviction. Behind a claim that the installer cannot evict, it returns that instead,
 -- and has not locked the key. The wrapper then calls again, with the due_ms of its own attempt.
+--
+-- lease_ms is NULL for fence_lock. That sends no notices, because it stores no lease that could
+-- outlive its client. Its caller often has other locks, so it looks for a deadlock instead.
 -- [no search_path]
 CREATE FUNCTION fence_internal.await_turn(me fence_internal.claimant, lease_ms bigint,
   wait_ms bigint, began timestamptz, due_ms bigint, OUT locked boolean, OUT r fence_internal.record,
@@ -166,14 +169,13 @@ BEGIN
       PERFORM fence_internal.check_home(me.ns);
       missed_ms := fence_internal.missed_ms(r);
       -- A key that is used without leases has none to miss.
-      IF missed_ms > 0 AND lease_ms = 0 THEN
+      IF missed_ms > 0 AND coalesce(lease_ms, 0) = 0 THEN
         PERFORM FROM fence_internal.lease AS l
         WHERE (l.namespace, l.key, l.epoch) = (r.namespace, r.key, r.epoch) AND l.length_ms > 0;
         missed_ms := CASE WHEN FOUND THEN missed_ms ELSE 0 END;
       END IF;
     END IF;
     left_ms := greatest(fence_internal.lease_left_ms(r), missed_ms);
-    free_since := CASE left_ms WHEN 0 THEN coalesce(free_since, clock_timestamp()) END;
     IF ahead > 0 THEN
       ahead := fence_internal.places_ahead(me, arrival, NULL);
       IF ahead > 0 AND left_ms = 0 THEN
@@ -187,11 +189,15 @@ BEGIN
       AND (fence_internal.is_free(fence_internal.waiting_lock(me.ns, me.key))
         OR fence_internal.is_first(me, ticket))
     THEN
+      free_since := coalesce(free_since, clock_timestamp());
       attempt := fence_internal.lock_if_free(me, free_since,
         fence_internal.ms_since(free_since) + greatest(least(patience_ms, due_ms), 20));
       EXIT WHEN attempt.locked;
       CONTINUE WHEN fence_internal.lease_left_ms(fence_internal.read_record(me)) > 0;
       rest := fence_internal.begin_on_claimants(me, true);
+    ELSE
+      -- An attempt lasts as long as those before it, so the time in the queue must not count.
+      free_since := NULL;
     END IF;
     -- Nothing wakes an attempt when the lease of an uncommitted claim ends.
     due_ms := CASE WHEN has_turn AND fence_internal.is_honoured(me) THEN 1000 END;
@@ -228,7 +234,11 @@ BEGIN
     -- Only a failed send tells a function that its client has gone. Such a waiter would keep the
     -- key idle for a whole lease.
     IF fence_internal.notices_due(began) > told THEN
-      RAISE NOTICE 'fence_acquire is waiting for the key';
+      IF lease_ms IS NULL THEN
+        PERFORM fence_internal.check_deadlock(me);
+      ELSE
+        RAISE NOTICE 'fence_acquire is waiting for the key';
+      END IF;
       told := fence_internal.notices_due(began);
     END IF;
     IF blocks THEN
@@ -239,7 +249,7 @@ BEGIN
       RETURN;
     END IF;
   END LOOP;
-  IF ticket IS NOT NULL THEN
+  IF ticket IS NOT NULL AND lease_ms IS NOT NULL THEN
     RAISE NOTICE 'fence_acquire has finished waiting for the key';
     -- The notice before this one may be minutes old. If the client has gone since, its host needs a
     -- moment to reset the connection, so that the next notice fails.
@@ -260,19 +270,49 @@ BEGIN
   END IF;
 END $$;
 
--- [PUBLIC may execute] It checks what its released function does.
-CREATE FUNCTION fence_internal.acquire(invoker fence_internal.invoker, namespace text, key text,
-  lease_ms bigint, wait_ms bigint, began timestamptz, due_ms bigint)
-RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
+-- Takes the key, whose record was r. The other arguments are as for await_turn.
+-- [no search_path]
+CREATE FUNCTION fence_internal.take_in_turn(me fence_internal.claimant, r fence_internal.record,
+  lease_ms bigint, wait_ms bigint, began timestamptz, due_ms bigint, remaining_ms bigint)
+RETURNS fence_internal.outcome LANGUAGE plpgsql AS $$
 DECLARE
   minted text := gen_random_uuid();
-  me fence_internal.claimant := ROW(namespace, key, 0::bigint, fence_internal.writer_hash(minted));
-  r fence_internal.record := fence_internal.read_record(me);
   evicted bigint := 0;
   ticket integer;
   rest fence_internal.eviction[];
   awaited record;
   taken record;
+BEGIN
+  me.writer := fence_internal.writer_hash(minted);
+  IF NOT (fence_internal.is_ownerless(r) AND fence_internal.lock_if_idle(r)) THEN
+    PERFORM fence_internal.admit(me, 'own'),
+      CASE WHEN NOT fence_internal.reads_latest() THEN fence_internal.check_isolation(me) END;
+    awaited := fence_internal.await_turn(me, lease_ms, wait_ms, least(began, clock_timestamp()),
+      due_ms);
+    rest := awaited.rest;
+    IF NOT awaited.locked THEN
+      RETURN ROW(NULL::jsonb, rest);
+    END IF;
+    r := awaited.r;
+    evicted := awaited.evicted;
+    ticket := awaited.ticket;
+  END IF;
+  taken := fence_internal.take_over(me, r, minted, coalesce(lease_ms, 0),
+    current_setting('application_name'), evicted);
+  IF ticket IS NOT NULL AND lease_ms IS NOT NULL THEN  -- over TCP, only the second send fails
+    RAISE NOTICE 'fence_acquire has claimed the key';
+  END IF;
+  RETURN ROW(jsonb_build_object('epoch', taken.minted::text, 'writer', minted,
+    'last', taken.last::text, 'remaining_ms', remaining_ms), rest);
+END $$;
+
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE FUNCTION fence_internal.acquire(invoker fence_internal.invoker, namespace text, key text,
+  lease_ms bigint, wait_ms bigint, began timestamptz, due_ms bigint)
+RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := ROW(namespace, key, 0::bigint, NULL::bytea);
+  r fence_internal.record := fence_internal.read_record(me);
 BEGIN
   IF NOT fence_internal.may_call(invoker, 'fence.fence_acquire(text, text, bigint, bigint)') THEN
     PERFORM fence_internal.refuse_call('fence.fence_acquire(text, text, bigint, bigint)');
@@ -288,26 +328,7 @@ BEGIN
       fence_internal.require(wait_ms BETWEEN 0 AND @most_key_lease_ms, @bad_lease_wait_ms, me.ns,
         me.key);
   END IF;
-  IF NOT (fence_internal.is_ownerless(r) AND fence_internal.lock_if_idle(r)) THEN
-    PERFORM fence_internal.admit(me, 'own'),
-      CASE WHEN NOT fence_internal.reads_latest() THEN fence_internal.check_isolation(me) END;
-    awaited := fence_internal.await_turn(me, lease_ms, wait_ms, least(began, clock_timestamp()),
-      due_ms);
-    rest := awaited.rest;
-    IF NOT awaited.locked THEN
-      RETURN ROW(NULL::jsonb, rest);
-    END IF;
-    r := awaited.r;
-    evicted := awaited.evicted;
-    ticket := awaited.ticket;
-  END IF;
-  taken := fence_internal.take_over(me, r, minted, lease_ms, current_setting('application_name'),
-    evicted);
-  IF ticket IS NOT NULL THEN  -- over TCP, only the second send fails
-    RAISE NOTICE 'fence_acquire has claimed the key';
-  END IF;
-  RETURN ROW(jsonb_build_object('epoch', taken.minted::text, 'writer', minted,
-    'last', taken.last::text, 'remaining_ms', lease_ms), rest);
+  RETURN fence_internal.take_in_turn(me, r, lease_ms, wait_ms, began, due_ms, lease_ms);
 END $$;
 
 -- [no search_path] It qualifies every name.
@@ -340,4 +361,57 @@ BEGIN
 EXCEPTION WHEN SQLSTATE 'ZF016' THEN
   GET STACKED DIAGNOSTICS detail = PG_EXCEPTION_DETAIL;
   RETURN detail::jsonb || jsonb_build_object('owned', false);
+END $$;
+
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE FUNCTION fence_internal.lock_for_transaction(invoker fence_internal.invoker, namespace text,
+  key text, lease_ms bigint, wait_ms bigint, began timestamptz, due_ms bigint)
+RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := ROW(namespace, key, 0::bigint, NULL::bytea);
+  r fence_internal.record := fence_internal.read_record(me);
+BEGIN
+  IF NOT fence_internal.may_call(invoker, 'fence.fence_lock(text, text, bigint, bigint)') THEN
+    PERFORM fence_internal.refuse_call('fence.fence_lock(text, text, bigint, bigint)');
+  END IF;
+  -- A key that has a record has a valid name.
+  IF (lease_ms BETWEEN @least_key_lease_ms AND @most_key_lease_ms AND r.key IS NOT NULL
+    AND wait_ms BETWEEN 0 AND @most_key_lease_ms AND fence_internal.reads_latest()) IS NOT TRUE
+  THEN
+    PERFORM fence_internal.arguments(namespace, key),
+      fence_internal.require(lease_ms BETWEEN @least_key_lease_ms AND @most_key_lease_ms,
+        @bad_lock_lease_ms, me.ns, me.key),
+      fence_internal.require(wait_ms BETWEEN 0 AND @most_key_lease_ms, @bad_lease_wait_ms, me.ns,
+        me.key),
+      fence_internal.require(fence_internal.reads_latest(), @lock_isolation, me.ns, me.key);
+  END IF;
+  IF pg_current_xact_id_if_assigned() IS NOT NULL THEN
+    SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;  -- An append then has its assertion.
+    PERFORM fence_internal.require((fence_internal.own_assertion(me)).claimed IS NOT FALSE,
+      @lock_of_asserted, me.ns, me.key);
+  END IF;
+  RETURN fence_internal.take_in_turn(me, r, NULL, wait_ms, began, due_ms, lease_ms);
+END $$;
+
+-- It stores what an acquire without a lease does. Only the deadline lock shows its lease, which
+-- begins after the evictions.
+-- [no search_path] It qualifies every name.
+CREATE FUNCTION fence.fence_lock(namespace text, key text,
+  lease_ms bigint DEFAULT @default_key_lease_ms, wait_ms bigint DEFAULT @default_lock_wait_ms)
+RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+  began timestamptz := pg_catalog.clock_timestamp();
+  due_ms bigint;
+  done fence_internal.outcome;
+BEGIN
+  LOOP
+    done := fence_internal.lock_for_transaction(current_user, namespace, key, lease_ms, wait_ms,
+      began, due_ms);
+    IF done.evictions IS NOT NULL THEN
+      due_ms := (fence_internal.evict_as_caller(done.evictions)).due_ms;
+    END IF;
+    EXIT WHEN done.result IS NOT NULL;
+  END LOOP;
+  RETURN CASE
+    WHEN fence_internal.keep_lock(fence_internal.deadline_lock(lease_ms)) THEN done.result END;
 END $$;

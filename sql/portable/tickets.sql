@@ -1,5 +1,5 @@
--- The queue of the callers of fence_acquire. Each holds a numbered lock, its ticket, until its
--- transaction ends.
+-- The queue of the callers of fence_acquire and fence_lock. Each holds a numbered lock, its ticket,
+-- until its transaction ends.
 
 -- Two callers that arrive at once may share a number. The lock is only tried, because a third may
 -- already be waiting for it.
@@ -78,4 +78,41 @@ EXCEPTION
     RETURN true;
   WHEN lock_not_available OR deadlock_detected THEN
     RETURN false;
+END $$;
+
+-- Whether this waiter waits for itself, and has the highest pid among the waiters on the way, so
+-- that only one of them gives up. A waiter polls, so the server does not know that it waits for the
+-- key's holder. Its ticket must match its waiting lock, or an application's locks could pass for
+-- them.
+CREATE FUNCTION fence_internal.is_deadlocked() RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN EXISTS (
+    WITH RECURSIVE held AS MATERIALIZED (TABLE fence_internal.lock),
+    walk(pid, is_start) AS (
+      SELECT pg_backend_pid(), true
+      UNION
+      SELECT unnest(CASE
+          WHEN key.holders IS NULL THEN pg_blocking_pids(w.pid)
+          WHEN w.pid <= pg_backend_pid() THEN key.holders END), false
+      FROM walk AS w, LATERAL (
+        SELECT array_agg(h.pid) FROM held AS h
+        WHERE h.pid <> w.pid AND NOT h.is_ticket AND h.id = ANY (ARRAY(
+          SELECT l.id # 1 FROM held AS l
+          WHERE l.pid = w.pid AND NOT l.is_ticket AND (l.id # 1) & 2147483647 = ANY (ARRAY(
+            SELECT t.queue FROM held AS t WHERE t.pid = w.pid AND t.is_ticket))))) AS key(holders))
+    SELECT FROM walk AS w WHERE w.pid = pg_backend_pid() AND NOT w.is_start);
+END $$;
+
+-- It must see the cycle twice, because a holder can commit during the walk and return as a waiter.
+CREATE FUNCTION fence_internal.check_deadlock(me fence_internal.claimant)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  IF fence_internal.is_deadlocked() AND fence_internal.is_deadlocked() THEN
+    RAISE deadlock_detected
+        USING MESSAGE = format('deadlock detected while waiting for key "%s/%s"%s',
+            fence_internal.plain(me.ns, @shown_name_bytes),
+            fence_internal.plain(me.key, @shown_name_bytes),
+            fence_internal.held_by(fence_internal.lockers(me))),
+      HINT = 'retry the transaction; to avoid this, lock keys in sorted order and before any row';
+  END IF;
 END $$;

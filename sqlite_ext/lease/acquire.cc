@@ -1,4 +1,5 @@
-// fence_acquire and try_fence_acquire.
+// fence_acquire, try_fence_acquire and fence_lock. The last stores no lease, because its
+// transaction keeps the file's write lock.
 //
 // A waiter holds no lock and no snapshot. It has a row in the queue, reads the key again after each
 // commit of another connection, and takes it under the write lock once its turn has come. In a
@@ -36,10 +37,12 @@ const Reason overtaken = {
     "before this transaction got the write lock",
     "run ROLLBACK and retry, or call it outside a transaction"};
 
+enum class Function : unsigned char { acquire, try_acquire, lock };
+
 class Acquire {
  public:
-  explicit Acquire(Connection* caller) noexcept
-      : caller_(caller), waiting_(caller), key_(call_.name) {}
+  Acquire(Connection* caller, Function function) noexcept
+      : caller_(caller), waiting_(caller), is_lock_(function == Function::lock), key_(call_.name) {}
 
   bool read(int count, sqlite3_value** values, Failure* failure) noexcept;
   bool run(Failure* failure) noexcept;
@@ -68,10 +71,11 @@ class Acquire {
 
   Connection* caller_;
   Connection* waiting_;  // the caller's, or a side connection
+  bool is_lock_;
   bool pragmas_copied_ = false;
   OwnerCall call_;
   int64_t lease_ms_ = default_key_lease_ms;
-  int64_t wait_ms_ = 0;
+  int64_t wait_ms_ = is_lock_ ? default_lock_wait_ms : 0;
   MintedWriter writer_{};
 
   int64_t until_ms_ = 0;
@@ -85,7 +89,10 @@ class Acquire {
 // (namespace, key[, lease_ms[, wait_ms]])
 bool Acquire::read(int count, sqlite3_value** values, Failure* failure) noexcept {
   return read_log_name(caller_, values, &call_.name, failure) &&
-         (count < 3 || read_lease_ms(values[2], &lease_ms_, failure)) &&
+         (count < 3 ||
+          (is_lock_ ? read_number(values[2], reasons::bad_lock_lease_ms, &lease_ms_, failure) &&
+                          passes(judge_lock_lease_ms(lease_ms_), failure)
+                    : read_lease_ms(values[2], &lease_ms_, failure))) &&
          (count < 4 || (read_number(values[3], reasons::bad_lease_wait_ms, &wait_ms_, failure) &&
                         passes(judge_lease_wait_ms(wait_ms_), failure)));
 }
@@ -117,7 +124,7 @@ bool Acquire::take_locked(WriteProgress* progress, Failure* failure) noexcept {
   unsigned char random[16];
   sqlite3_randomness(sizeof random, random);
   writer_ = mint_writer(random);
-  return key_.take(caller_, writer_.hash, lease_ms_, {}, progress, failure);
+  return key_.take(caller_, writer_.hash, is_lock_ ? 0 : lease_ms_, {}, progress, failure);
 }
 
 bool Acquire::take(Failure* failure) noexcept {
@@ -305,9 +312,11 @@ bool Acquire::run(Failure* failure) noexcept {
   return false;
 }
 
-void acquire(sqlite3_context* context, int count, sqlite3_value** values, bool tried) noexcept {
+void acquire(sqlite3_context* context, int count, sqlite3_value** values,
+             Function function) noexcept {
+  const bool tried = function == Function::try_acquire;
   Connection* connection = connection_of(context);
-  Acquire call(connection);
+  Acquire call(connection, function);
   Failure failure;
   const CallScope scope(connection, &failure);
   const bool owned = scope.entered() && call.read(count, values, &failure) && call.run(&failure);
@@ -328,11 +337,15 @@ void acquire(sqlite3_context* context, int count, sqlite3_value** values, bool t
 }  // namespace
 
 void fence_acquire(sqlite3_context* context, int count, sqlite3_value** values) {
-  acquire(context, count, values, false);
+  acquire(context, count, values, Function::acquire);
 }
 
 void try_fence_acquire(sqlite3_context* context, int count, sqlite3_value** values) {
-  acquire(context, count, values, true);
+  acquire(context, count, values, Function::try_acquire);
+}
+
+void fence_lock(sqlite3_context* context, int count, sqlite3_value** values) {
+  acquire(context, count, values, Function::lock);
 }
 
 }  // namespace fence

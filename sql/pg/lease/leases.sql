@@ -10,6 +10,11 @@ RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_try_acquire';
 COMMENT ON FUNCTION fence.try_fence_acquire(text, text, bigint, bigint) IS
 'Takes a key like fence_acquire and adds "owned": true to the result. Instead of raising ZF016, it returns "owned": false with the members of the error detail.';
 
+CREATE FUNCTION fence.fence_lock(namespace text, key text, lease_ms bigint DEFAULT @default_key_lease_ms, wait_ms bigint DEFAULT @default_lock_wait_ms)
+RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_lock';
+COMMENT ON FUNCTION fence.fence_lock(text, text, bigint, bigint) IS
+'Takes and asserts a key until the transaction ends, waiting up to wait_ms (0 to 86400000) for it, and returns {"epoch", "writer", "last", "remaining_ms"}. A waiter evicts the transaction only after lease_ms (100 to 86400000), and only if it is idle. Raises ZF016 if the key is still taken, and ZF012 where fence_acquire does, above READ COMMITTED, or if the transaction has asserted the key without taking it.';
+
 CREATE FUNCTION fence.fence_renew(namespace text, key text, epoch bigint, writer text, lease_ms bigint DEFAULT 30000)
 RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_renew_lease';
 COMMENT ON FUNCTION fence.fence_renew(text, text, bigint, text, bigint) IS
