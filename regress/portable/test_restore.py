@@ -235,6 +235,7 @@ def primary():
 def test_a_promoted_standby(primary):
     primary.execute(APP, claim("led", 9, A) + "; SELECT fence_depose('orders', 'led'),"
                                               " fence_acquire('orders', 'led', 100)")
+    primary.execute(APP, lock := "SELECT fence_lock('orders', 'locked', wait_ms => 0)")
     wait_until(lambda: len(primary.rows(APP, HISTORY)) == 2)
     replica = Replica(primary.server, "standby", 5433).start()
     standby = Database(primary.server, port=replica.port)
@@ -256,6 +257,7 @@ def test_a_promoted_standby(primary):
             assert outcome(db, calls[3]) == "ZF007"
             db.execute("ROLLBACK")
             assert [outcome(db, calls[n]) for n in (0, 1, 3)] == ["ZF007"] * 3
+            assert int(outcome(db, lock)["epoch"]) > 2**50
             assert MINUTE / 2 < outcome(db, acquire("trimmed", 100))["remaining_ms"] <= MINUTE
             standby.execute(INSTALLER, "SELECT fence_config('failover_wait', 200)")
             minted = outcome(db, "SELECT fence_acquire('orders', 'released', 100, 30000)")

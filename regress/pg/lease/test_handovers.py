@@ -74,8 +74,8 @@ def test_a_campaign_comes_next_after_a_caller_that_waited_inside_a_transaction(s
 
 
 @evicts
-@pytest.mark.parametrize("first", [TAKE["acquire"], "fence_depose('n', {key})"],
-                         ids=["acquire", "depose"])
+@pytest.mark.parametrize("first", [TAKE["acquire"], "fence_depose('n', {key})",
+                                   "fence_lock('n', {key})"], ids=["acquire", "depose", "lock"])
 def test_until_then_only_a_claim_at_a_chosen_epoch_evicts_it(scene, first):
     expire_lease(scene)
     idle, other = session(scene), session(scene, commit_wait=400)
@@ -85,6 +85,7 @@ def test_until_then_only_a_claim_at_a_chosen_epoch_evicts_it(scene, first):
                        ("fence_depose('n', {key})", "55P03"),
                        ("fence_acquire('n', {key}, 100, 400)", "ZF016")):
         assert Background(call, scene, other, text, 0, 1).get() == code
+    assert not call(scene, other, TAKE["campaign"])["owned"]
     idle.execute("SELECT")
     pid = idle.info.backend_pid
     scene.claim(5, by=other)

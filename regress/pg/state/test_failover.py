@@ -52,6 +52,7 @@ def commit_what_is_replicated(primary, past):
         db.execute("SELECT fence.delegation_scope_set('files', 'external')")
         Lock(db, "short", "files").grant(1, 100)
         acquire(db, "known")
+        db.execute("SELECT fence.fence_lock('n', 'locked')")
         log = Log(db, "deleted")
         log.claim(1)
         db.execute("SELECT fence.fenced_delete('n', 'deleted', 1, %s)", [owner(1)])
@@ -78,6 +79,7 @@ def commit_what_is_lost(primary, past):
     with session(primary) as db:
         past.unknown_space = Space(db)
         past.minted = mint(db, past)
+        past.locked = answer(db, "SELECT fence.fence_lock('n', 'locked')")
         Lock(db, "device", "files").grant(1, 60_000)
         Log(db, "claimed").claim(2)
         past.idle.connection = db
@@ -160,6 +162,12 @@ def test_a_missed_lease_on_a_key_is_waited_out(successor):
         assert boot_ms() >= before + 298
 
 
+def test_a_key_that_was_only_locked_is_available_at_once(past, successor):
+    with session(successor, HOUR) as db:
+        locked = answer(db, "SELECT fence.fence_lock('n', 'locked', wait_ms => 0)")
+        assert int(locked["epoch"]) > int(past.locked["epoch"])
+
+
 @pytest.mark.parametrize("kind", [Server, SqlServer])
 def test_an_acquire_without_a_lease_waits_only_if_the_recorded_epoch_had_one(kind):
     def past_of(key, *calls):
@@ -171,7 +179,7 @@ def test_an_acquire_without_a_lease_waits_only_if_the_recorded_epoch_had_one(kin
     release, delete = "fence_release({}, 1, {})", "fenced_delete({}, 1, {})"
     with kind() as server, session(server) as db:
         free = [past_of("new"), past_of("claimed", claim),
-                past_of("acquired", "fence_acquire({}, 0)"),
+                past_of("acquired", "fence_acquire({}, 0)"), past_of("locked", "fence_lock({})"),
                 past_of("released", claim, release), past_of("deleted", claim, delete),
                 past_of("checked", claim, "fence_renew({}, 1, {}, 0)"),
                 past_of("leased earlier", claim, renew, "oplog_metadata_upsert({}, 2, {})")]
@@ -183,6 +191,8 @@ def test_an_acquire_without_a_lease_waits_only_if_the_recorded_epoch_had_one(kin
         for key in free + waiting:
             assert lease(db, key)["remaining_ms"] > 1000, key
         assert [key for key in free + waiting if acquire(db, key)["owned"]] == free
+        for key in waiting:
+            assert answer(db, f"SELECT fence.fence_lock('n', '{key}', 100, 0)") == "ZF016", key
         assert [lease(db, key)["owned"] for key in free] == [True] * len(free)
 
 

@@ -1,0 +1,207 @@
+"""fence_lock beside other sessions. conformance/lease/fence_lock.sql has one session's cases."""
+import time
+
+import psycopg
+import pytest
+from app_scene import ALSO_WITHOUT_GRANT, ON_BOTH_EDITIONS
+from pg.handovers import HOUR, evicts, session, wait_until_idle_for
+from protected import assert_sql, make_table, rows
+from scene import Background, wait_until
+
+pytestmark = pytest.mark.every_build
+
+
+@pytest.fixture(autouse=True)
+def protected_table(server):
+    make_table(server)
+
+
+def lock(scene, by, lease_ms=HOUR, wait_ms=20_000, suffix=""):
+    return scene.ask("SELECT fence.fence_lock('n', %s, %s, %s) ->> 'epoch'", scene.key + suffix,
+                     lease_ms, wait_ms, by=by)
+
+
+def begin(scene, **settings):
+    (db := session(scene, **settings)).execute("BEGIN")
+    return db
+
+
+def insert(scene, by, part):
+    by.execute("INSERT INTO job VALUES (%s, %s, 'v')", [scene.key, part])
+
+
+def parts(scene):
+    return [part for part, _ in rows(scene)]
+
+
+def waiting(scene, by, function, *arguments):
+    """Starts the call, and returns once it waits."""
+    pid, call = by.info.backend_pid, Background(function, *arguments)
+    wait_until(lambda: call.done() or scene.ask(
+        "SELECT wait_event_type IN ('Lock', 'Timeout', 'Extension') FROM pg_stat_activity"
+        " WHERE pid = %s", pid))
+    return call
+
+
+def waiting_lock(scene, by, *arguments):
+    return waiting(scene, by, lock, scene, by, *arguments)
+
+
+@ON_BOTH_EDITIONS
+@pytest.mark.quick
+def test_waiters_take_turns_and_spare_an_idle_holder(scene):
+    first, second, third = (begin(scene) for _ in range(3))
+    assert lock(scene, first) == "1"
+    calls = [waiting_lock(scene, one) for one in (second, third)]
+    wait_until_idle_for(scene, first, 600)
+    assert lock(scene, first) == "2"  # It passes those who wait for it.
+    insert(scene, first, 1)
+    first.execute("COMMIT")
+    assert calls[0].get() == "3"
+    insert(scene, second, 2)
+    second.execute("ROLLBACK")
+    assert (calls[1].get(), parts(scene)) == ("3", [1])
+
+
+@ALSO_WITHOUT_GRANT
+@evicts
+def test_a_paused_holder_is_evicted_a_lease_after_the_end_of_its_wait(scene):
+    first, paused, last = (begin(scene) for _ in range(3))
+    lock(scene, first)
+    calls = waiting_lock(scene, paused, 1000), waiting_lock(scene, last)
+    wait_until_idle_for(scene, first, 1000)
+    began = time.monotonic()
+    first.execute("ROLLBACK")
+    assert [call.get() for call in calls] == ["1", "1"] and time.monotonic() - began > 1
+    with pytest.raises(psycopg.OperationalError):
+        paused.execute(f"INSERT INTO job VALUES ('{scene.key}', 1, 'late'); COMMIT")
+    assert parts(scene) == []
+
+
+@pytest.mark.sql_edition
+@pytest.mark.parametrize("edition", ["sql without grant"], indirect=True)
+@evicts
+def test_the_time_in_the_queue_does_not_delay_an_eviction(scene):
+    """A waiter that waited as long again for the key's lock would run out of time."""
+    paused, first, second = (begin(scene, evict_after=HOUR) for _ in range(3))
+    lock(scene, paused, 100)
+    calls = waiting_lock(scene, first), waiting(
+        scene, second, lambda: scene.ask("SELECT fence.fence_acquire('n', %s, 0, 9900) ->> 'epoch'",
+                                         scene.key, by=second))
+    wait_until_idle_for(scene, paused, 5000)
+    wait_until(lambda: first.cancel() or calls[0].done())
+    scene.configure(evict_after=200)
+    assert calls[1].get() == "1"
+
+
+@ON_BOTH_EDITIONS
+def test_a_busy_holder_commits_after_its_lease(scene):
+    holder, rival = session(scene), begin(scene)
+    scene.observer.execute("SELECT pg_advisory_lock(7)")
+    busy = waiting(scene, holder, holder.execute, f"""
+        SELECT fence.fence_lock('n', '{scene.key}', 100); SELECT pg_advisory_xact_lock(7);
+        INSERT INTO job VALUES ('{scene.key}', 1, 'v')""")
+    assert Background(lock, scene, rival, HOUR, 1000).get() == "ZF016"
+    scene.observer.execute("SELECT pg_advisory_unlock(7)")
+    assert busy.get() and parts(scene) == [1]
+
+
+@ON_BOTH_EDITIONS
+def test_an_undone_lock_frees_the_key_and_its_transaction_is_not_evicted(scene):
+    holder, rival = begin(scene), session(scene)
+    holder.execute("SAVEPOINT s")
+    lock(scene, holder, 100)
+    insert(scene, holder, 1)
+    holder.execute("ROLLBACK TO s")
+    wait_until_idle_for(scene, holder, 400)
+    assert lock(scene, rival, HOUR, 0) == "1"
+    wait_until_idle_for(scene, holder, 800)
+    holder.execute("COMMIT")
+
+
+@ON_BOTH_EDITIONS
+def test_a_pipeline_without_begin_holds_the_key_to_its_end(scene):
+    holder, rival = session(scene), session(scene)
+    with holder.pipeline():
+        lock(scene, holder)
+        assert Background(lock, scene, rival, HOUR, 0).get() == "ZF016"
+        insert(scene, holder, 1)
+    assert (lock(scene, rival, HOUR, 0), parts(scene)) == ("2", [1])
+
+
+@ON_BOTH_EDITIONS
+@pytest.mark.parametrize("before, remedy", [
+    ("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ", "READ COMMITTED"),
+    ("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE", "READ COMMITTED"),
+    ("assert", "leave out fence_lock"), ("append", "leave out fence_lock")])
+def test_a_call_that_cannot_work_names_the_remedy_and_changes_nothing(scene, before, remedy):
+    if is_owner := before.islower():
+        scene.claim(1)
+    db = begin(scene)
+    assertions = {"assert": assert_sql(scene, 1), "append": scene.append_sql(1, 0)}
+    db.execute(assertions.get(before, before))
+    db.execute("SAVEPOINT s")
+    call = Background(lock, scene, db)
+    assert call.get() == "ZF012" and remedy in call.error.diag.message_hint
+    db.execute("ROLLBACK TO s; COMMIT")
+    assert scene.ask("SELECT max(epoch) FROM fence.oplog_metadata WHERE key = %s",
+                     scene.key) == (1 if is_owner else None)
+
+
+@ON_BOTH_EDITIONS
+def test_the_servers_timeouts_end_the_wait(scene, edition):
+    lock(scene, begin(scene))
+    for setting, code in (("statement_timeout", "57014"),
+                          ("lock_timeout", "ZF016" if edition == "sql" else "55P03")):
+        (db := session(scene)).execute(f"SET {setting} = 200")
+        assert Background(lock, scene, db, HOUR, 1000 if code == "ZF016" else HOUR).get() == code
+
+
+def outcomes(scene, *transactions):
+    """Each takes its first lock. Then all take their second at once, and end."""
+    def take(db, name):
+        if name.startswith("SELECT"):
+            return db.execute(name)
+        return lock(scene, db, suffix=name)
+
+    def end(db, name):
+        try:
+            return take(db, name) and "done"
+        finally:
+            db.rollback()
+
+    sessions = [begin(scene) for _ in transactions]
+    for db, (first, _) in zip(sessions, transactions):
+        take(db, first)
+    return sorted(call.get() for call in [waiting(scene, db, end, db, second)
+                                          for db, (_, second) in zip(sessions, transactions)])
+
+
+ADVISORY = "SELECT pg_advisory_xact_lock(8)"
+
+
+@ON_BOTH_EDITIONS
+@pytest.mark.parametrize("transactions", [
+    ["ab", "ba"], pytest.param(["ab", "bc", "ca"], marks=pytest.mark.long),
+    [("a", ADVISORY), (ADVISORY, "a")],
+    pytest.param([(ADVISORY, "a"), ("a", ADVISORY)], marks=pytest.mark.long)],
+    ids=["two keys", "three keys", "a lock first", "a key first"])
+def test_a_deadlock_has_one_victim(scene, transactions):
+    assert outcomes(scene, *transactions) == ["40P01"] + ["done"] * (len(transactions) - 1)
+
+
+@ON_BOTH_EDITIONS
+def test_keys_in_sorted_order_cause_no_deadlock(scene):
+    """The holder has an advisory lock of the application that looks like a waiter's for b."""
+    holder, first, second = (begin(scene) for _ in range(3))
+    lock(scene, holder, suffix="c")
+    holder.execute("SELECT pg_advisory_xact_lock_shared(hashtextextended(%s,"
+                   " hashtextextended('n', 0)) # 1)", [f"{scene.key}b"])
+    calls = []
+    for db, own, wanted in (first, "b", "c"), (second, "a", "b"):
+        lock(scene, db, suffix=own)
+        calls.append(waiting_lock(scene, db, HOUR, 20_000, wanted))
+    wait_until_idle_for(scene, holder, 2500)
+    for db, call in zip((holder, first), calls):
+        db.execute("COMMIT")
+        assert call.get() == "2"
