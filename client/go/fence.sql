@@ -5532,7 +5532,8 @@ BEGIN
         ' checks its writers'] ELSE ARRAY['ZF005',
         'not_asserted: cannot write to table "%7$s" because this transaction has not asserted'
         ' %1$s',
-        'call fence_assert(namespace, key, epoch, writer) earlier in the same transaction%8$s'] END,
+        'call fence_assert(namespace, key, epoch, writer) or fence_lock(namespace, key) earlier in'
+        ' the same transaction, after BEGIN%8$s'] END,
       ns, fence_internal.checked(row_key, 1024, ARRAY['ZF010', 'out_of_range: key of the row %7$s',
         'give every row of a protected table a key of 1 to 1024 bytes'], ns),
       jsonb_build_object('f',

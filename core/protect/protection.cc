@@ -7,7 +7,8 @@ namespace fence {
 namespace reasons {
 const Reason not_asserted = {
     Code::not_asserted, "cannot write to table \"%f\" because this transaction has not asserted %k",
-    "call fence_assert(namespace, key, epoch, writer) earlier in the same transaction%u"};
+    "call fence_assert(namespace, key, epoch, writer) or fence_lock(namespace, key) earlier in the "
+    "same transaction, after BEGIN%u"};
 const Reason delegation_not_asserted = {
     Code::not_asserted,
     "cannot write to table \"%f\" because this transaction has not asserted a delegation for %k",

@@ -21,6 +21,7 @@ setup { SET application_name = 'b'; }
 step b_claim { SELECT fence.oplog_metadata_upsert('n', 'k', 2, owner(2)); }
 step b_begin { BEGIN; }
 step b_append { SELECT fence.fenced_append('n', 'k', 2, owner(2), 6, 'new'); }
+step b_lock { SELECT fence.fence_lock('n', 'k') ->> 'epoch' AS epoch; }
 step b_commit { COMMIT; }
 
 session c
@@ -32,6 +33,8 @@ step c_drain_stale { SELECT fence.fence_drain('n', 'k', 1, owner(1), 30); }
 permutation c_look a_rc a_append c_look b_claim c_look b_begin b_append c_look a_rollback c_look b_commit c_look
 permutation c_look a_rr a_append c_look b_claim c_look b_begin b_append c_look a_rollback c_look b_commit c_look
 permutation c_look a_ser a_append c_look b_claim c_look b_begin b_append c_look a_rollback c_look b_commit c_look
+# The committed record does not name a holder that has only locked the key, but it can commit.
+permutation b_begin b_lock c_look b_commit
 # Nobody is there; only the owner is; a zombie stays; a stale caller asks.
 permutation b_claim c_drain c_drain_stale
 permutation b_claim b_begin b_append c_drain b_commit

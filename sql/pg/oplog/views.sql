@@ -75,7 +75,9 @@ CREATE VIEW fence.fence_holders AS
 WITH l AS (SELECT * FROM fence_internal.advisory_lock)
 SELECT l.pid, a.usename AS role, a.application_name, n.namespace COLLATE "C", n.key COLLATE "C",
   CASE WHEN l.tag = 20452 THEN 'many'
-    WHEN (l.pid, n.owner_hash) IN (SELECT pid, hash FROM l WHERE tag = 20450) THEN 'current' ELSE 'superseded' END AS state,
+    WHEN (l.pid, n.owner_hash) IN (SELECT pid, hash FROM l WHERE tag = 20450) THEN 'current'
+    WHEN (l.pid, l.hash) IN (SELECT pid, hash FROM l WHERE tag = 20449 AND mode = 'ExclusiveLock') THEN 'claiming'
+    ELSE 'superseded' END AS state,
   a.xact_start AS since,
   CASE WHEN a.wait_event_type = 'Client' THEN a.state_change END AS idle_since,
   n.space, n.shard
