@@ -41,12 +41,13 @@ class SyncLender(Lender):
             raise
 
     def putconn(self, conn: Any) -> None:
+        is_lent = True
+
         def put() -> None:
             nonlocal is_lent
             is_lent = False
             self.own["putconn"](conn)
 
-        is_lent = True
         try:
             self.unhook(conn, put)
         finally:
