@@ -229,6 +229,7 @@ func (s *Session) onlyStandbys(err error) error {
 // server is what a connection leads to.
 type server struct {
 	sqlite        bool
+	distributed   bool   // Citus forwards only plain calls.
 	readCommitted bool   // transactions are at READ COMMITTED by default
 	host          string // its own address and port; empty on a Unix socket
 }
@@ -238,8 +239,8 @@ func askServer(ctx context.Context, conn *sql.Conn) (found server, err error) {
 	var readOnly, isolation, address, port string
 	err = conn.QueryRowContext(ctx, found.onPrimary("SELECT current_setting('transaction_read_only'),"+
 		" current_setting('default_transaction_isolation'),"+
-		" concat(host(inet_server_addr())), concat(inet_server_port())")).
-		Scan(&readOnly, &isolation, &address, &port)
+		" concat(host(inet_server_addr())), concat(inet_server_port()), ("+isDistributed+")")).
+		Scan(&readOnly, &isolation, &address, &port, &found.distributed)
 	if err != nil && strings.Contains(err.Error(), `near "SHARE": syntax error`) {
 		return server{sqlite: true, readCommitted: true}, nil
 	} else if readOnly == "on" {

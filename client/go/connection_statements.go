@@ -14,6 +14,9 @@ const (
 	renew   = "SELECT fence.fence_renew($1, $2, $3, $4, $5)"
 	release = "SELECT fence.fence_release($1, $2, $3, $4)"
 	resign  = "SELECT fence.fence_resign($1, $2, $3)"
+
+	isDistributed = "SELECT count(*) > 0 FROM pg_class" +
+		" WHERE relname = 'distributed' AND relnamespace = to_regnamespace('fence_internal')"
 )
 
 // runner is a *sql.DB or a *sql.Conn.

@@ -22,8 +22,7 @@ func (s *Session) refuseCitus(ctx context.Context) error {
 	if s.sqlite {
 		return nil
 	}
-	distributed, err := ask[bool](ctx, s, nil, s.onPrimary("SELECT count(*) > 0 FROM pg_class"+
-		" WHERE relname = 'distributed' AND relnamespace = to_regnamespace('fence_internal')"))
+	distributed, err := ask[bool](ctx, s, nil, s.onPrimary(isDistributed))
 	if distributed {
 		return failure(ErrSetup, "Citus distributes this database; use shard spaces, not a fleet")
 	}

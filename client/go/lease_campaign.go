@@ -271,6 +271,7 @@ func (w *waiter) pollForQueue(ctx context.Context) (last outcome, sent instant) 
 	case last.Owned:
 		w.share(&outcome{standing: standing{Label: s.label}})
 	default:
+		q.place.polled = last.Position == 0 || !w.resignsInPoll()
 		w.share(&outcome{last.standing, last.err})
 	}
 	if last.Failover && w.resumes && s.failoverWait.isNew(last.RemainingMs) {
@@ -297,7 +298,7 @@ func (s *Session) poll(ctx context.Context, r request, writer string,
 	if ctx = (detached{ctx}); r.job != nil {
 		found, err = r.job.poll(ctx, r, writer, waited)
 	} else {
-		found, err = s.pollKey(ctx, r.name, writer)
+		found, err = s.pollKey(ctx, r, writer)
 	}
 	return found, withGrantAdvice(err, r.namespace)
 }
@@ -311,13 +312,27 @@ func withGrantAdvice(err error, namespace string) error {
 	return err
 }
 
-func (s *Session) pollKey(ctx context.Context, n name, writer string) (standing, error) {
+func (r request) resignsInPoll() bool {
+	return r.wait <= 0 && !r.session.sqlite && !r.session.distributed
+}
+
+// pollStatement selects a call of fence_campaign or fence_once. A volatile function in FROM runs
+// once, and only CASE fixes the order of evaluation.
+func (r request) pollStatement(call string) string {
+	if !r.resignsInPoll() {
+		return "SELECT " + call
+	}
+	return "SELECT answer FROM " + call + " AS answer WHERE CASE WHEN answer->'position' IS NULL" +
+		" THEN true ELSE fence.fence_resign($1, $2, $3) IS NOT NULL END"
+}
+
+func (s *Session) pollKey(ctx context.Context, r request, writer string) (standing, error) {
 	if !s.campaigns.Load() {
 		return s.askStanding(ctx, writer, "SELECT fence.try_fence_acquire($1, $2, $3)",
-			n.namespace, n.key, s.lease.Milliseconds())
+			r.namespace, r.key, s.lease.Milliseconds())
 	}
-	return s.askStanding(ctx, writer, "SELECT fence.fence_campaign($1, $2, $3, $4, $5)",
-		n.namespace, n.key, hide(writer), s.lease.Milliseconds(), s.label)
+	return s.askStanding(ctx, writer, r.pollStatement("fence.fence_campaign($1, $2, $3, $4, $5)"),
+		r.namespace, r.key, hide(writer), s.lease.Milliseconds(), s.label)
 }
 
 func (s *Session) askStanding(ctx context.Context, writer, query string,

@@ -217,7 +217,8 @@ func (currentCalls) once(ctx context.Context, r request, writer string,
 	if interval == 0 && r.interval > 0 {
 		interval = 1
 	}
-	return s.askStanding(ctx, writer, "SELECT fence.fence_once($1, $2, $3, $4, $5, $6, $7, $8)",
+	return s.askStanding(ctx, writer,
+		r.pollStatement("fence.fence_once($1, $2, $3, $4, $5, $6, $7, $8)"),
 		r.namespace, r.key, hide(writer), r.job.tick, interval, s.lease.Milliseconds(), s.label,
 		waited.Milliseconds())
 }

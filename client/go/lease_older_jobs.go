@@ -36,7 +36,7 @@ func (c *olderCalls) once(ctx context.Context, r request, writer string,
 		return marks, err
 	}
 	c.inLine = s.campaigns.Load()
-	found, err := s.pollKey(ctx, r.name, writer)
+	found, err := s.pollKey(ctx, r, writer)
 	if found.Owned { // the previous owner may have finished meanwhile
 		if marks, err = c.readTick(ctx, r); marks.skipped() || err != nil {
 			s.undo(release, r.namespace, r.key, found.Epoch, hide(found.Writer))

@@ -41,8 +41,14 @@ void install(Pool* pool) {
 void require_ability(Pool* pool, const Terms& terms) {
   std::string reason;
   try {
-    const Statement asking = pool->on_primary(pool->call("fence_capabilities", {}));
-    const Json able = Json::parse(pool->run_all({asking}, Effect::none, terms)[0].value().text());
+    Statement asking = pool->call("fence_capabilities", {});
+    asking.sql += pool->engine == Engine::sqlite
+                      ? ", 0"
+                      : ", (SELECT count(*) FROM pg_catalog.pg_class WHERE relname = 'distributed'"
+                        " AND relnamespace = pg_catalog.to_regnamespace('fence_internal'))";
+    const Values row = pool->run_all({pool->on_primary(asking)}, Effect::none, terms)[0].rows.at(0);
+    pool->is_distributed = row.at(1).integer() > 0;
+    const Json able = Json::parse(row[0].text());
     if (able["fencing"].is_true()) {
       return;
     }

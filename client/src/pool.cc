@@ -169,6 +169,15 @@ Statement Pool::rows_of(const char* function, Values values) const {
   return {std::move(sql), std::move(values), true};
 }
 
+// A volatile function in FROM runs once, and only CASE fixes the order of evaluation.
+Statement Pool::resigning_poll(const char* function, Values values) const {
+  Statement poll = rows_of(function, std::move(values));
+  poll.sql +=
+      " AS answer WHERE CASE WHEN answer->'position' IS NULL THEN true"
+      " ELSE fence.fence_resign($1, $2, $3) IS NOT NULL END";
+  return poll;
+}
+
 // A router must give a locking clause to the primary. This one does not reach into the WITH query,
 // so it locks nothing, needs no privilege, and runs in a read-only transaction and on a standby.
 Statement Pool::on_primary(Statement query) const {

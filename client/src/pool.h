@@ -52,6 +52,7 @@ class Pool : public ProcessLocal {
   ReleaseQueue release_queue;
   std::atomic<bool> lacks_campaigns = false;  // the database has turned out to be of 0.2.0
   std::atomic<bool> has_job_calls = false;    // it has turned out to be of 0.4.0 or later
+  std::atomic<bool> is_distributed = false;   // Citus forwards only plain calls.
 
   // Runs the opening, unless that has succeeded. Every statement does so first.
   void open(const Terms& terms);
@@ -61,6 +62,8 @@ class Pool : public ProcessLocal {
   // SELECT function(values), and SELECT * FROM function(values), of one of Fence's.
   Statement call(const char* function, Values values) const;
   Statement rows_of(const char* function, Values values) const;
+  // On PostgreSQL, a call of fence_campaign or fence_once that resigns if it loses.
+  Statement resigning_poll(const char* function, Values values) const;
   // A query that calls no volatile function of Fence, in a form that a router such as pgpool-II
   // does not send to a standby.
   Statement on_primary(Statement query) const;

@@ -3,7 +3,7 @@
 const { now } = require('../clock');
 const { SetupError, Unconfirmed, quoted, refusalIn } = require('../errors');
 const { withSecret } = require('./secret');
-const { SQL } = require('./statements');
+const { SQL, TRIES } = require('./statements');
 const { isFatal, lost, standingFor } = require('./transient_errors');
 /** @import { Connection, Limits } from './connection' */
 /** @import { Sql } from './statements' */
@@ -29,7 +29,7 @@ const SETUP = {
 SETUP['42P01'] = SETUP['3F000'];
 /** The first value of each is a namespace. */
 const FIRST_CALLS = [SQL.campaign, SQL.tryAcquire, SQL.acquire, SQL.claim, SQL.once, SQL.members,
-  SQL.takenShards, SQL.locate];
+  SQL.takenShards, SQL.locate, ...TRIES.values()];
 /** These succeed on a read-only server too. */
 const OPENINGS = [SQL.probe, SQL.ping, SQL.begin, SQL.beginReadCommitted];
 

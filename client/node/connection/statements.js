@@ -145,6 +145,15 @@ const SQL = {
 };
 
 /**
+ * Each poll in a form for PostgreSQL that resigns if it loses. A volatile function in FROM runs
+ * once, and only CASE fixes the order of evaluation.
+ * @type {Map<Sql, Sql>}
+ */
+const TRIES = new Map([SQL.campaign, SQL.once].map((poll) => [poll, { ...poll,
+  pg: `${poll.pg} WHERE CASE WHEN answer->'position' IS NULL THEN true`
+    + ' ELSE fence.fence_resign($1, $2, $3) IS NOT NULL END' }]));
+
+/**
  * A call as an owner that any library can run: its parameters and its result are all text. On
  * PostgreSQL, an assertion also gives the transaction's ID.
  * @type {(lease: {session: {sqlite: boolean}, me: unknown[]}, name: string, ...rest: string[]) =>
@@ -165,4 +174,4 @@ function portable({ session, me }, name, ...rest) {
 const asQuery = (call) => async (sql, values) =>
   (await call(each(sql.replace('::text::bigint', ''), sql, WRITER), values)).rows[0];
 
-module.exports = { PAGE_BYTES, SQL, WRITER, asQuery, isTrue, numbered, onPrimary, portable };
+module.exports = { PAGE_BYTES, SQL, TRIES, WRITER, asQuery, isTrue, numbered, onPrimary, portable };

@@ -3,7 +3,7 @@
 const { randomUUID } = require('node:crypto');
 const { setImmediate: nextTurn } = require('node:timers/promises');
 const { now, pause, unlessAborted } = require('../clock');
-const { SQL } = require('../connection/statements');
+const { SQL, TRIES } = require('../connection/statements');
 const { isBusy, isLockedOut, isTransient, lost } = require('../connection/transient_errors');
 const { ConnectionLost, Contended, Refused, Unconfirmed, UnknownOutcome, errorFor } =
   require('../errors');
@@ -219,7 +219,8 @@ class Campaign {
     let sent = 0;
     const guard = () => { this.#limits.guard(); sent ||= now(); place.sent ||= !calls.old; };
     const limits = { ...this.#limits, guard, onBreak: () => { place.brokeAt = now(); } };
-    const answer = JSON.parse((await session.call(sql, values, limits)).rows[0][0]);
+    const asTry = this.#goal.wait === 0 && !session.sqlite && !calls.distributed && TRIES.get(sql);
+    const answer = JSON.parse((await session.call(asTry || sql, values, limits)).rows[0][0]);
     session.outage.proven = true;
     if (answer.owned) {
       [this.#won, place.sent] = [{ answer, sent }, true];
@@ -227,6 +228,8 @@ class Campaign {
       lease.identify(answer.writer ?? lease.writer, BigInt(answer.epoch), answer.last);
     } else if (answer.state && answer.state !== 'busy') {
       place.sent = false;  // fence_once has resigned
+    } else if (asTry) {
+      place.sent = place.brokeAt > -Infinity;  // An earlier poll without an answer may still win.
     }
     return answer;
   };

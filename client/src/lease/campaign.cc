@@ -283,11 +283,18 @@ Json Campaign::ask() {
 
 // Sends a call that may give the writer a place in the line, or the key.
 Json Campaign::enter_line(const char* function, Values values) {
+  const bool resigns =
+      options_.wait == Duration(0) && pool_->engine == Engine::postgresql && !pool_->is_distributed;
+  const Statement statement = resigns ? pool_->resigning_poll(function, std::move(values))
+                                      : pool_->call(function, std::move(values));
   const std::optional<Statement> before =
       std::exchange(place().undo, pool_->call("fence_resign", {ns_, key_, place().writer}));
   try {
-    return Json::parse(
-        run(pool_->call(function, std::move(values)), Effect::commits).value().text());
+    Json answer = Json::parse(run(statement, Effect::commits).value().text());
+    if (resigns && !answer["position"].is_null()) {
+      place().undo = before;
+    }
+    return answer;
   } catch (const Error& error) {
     if (error.kind() != ErrorKind::unknown) {
       place().undo = before;

@@ -6,7 +6,7 @@ import uuid
 from pathlib import Path
 
 from client.scenes import cast
-from client.scenes.scene_stage import EVERYWHERE, ON_POSTGRESQL, holds_for, minimal, plays
+from client.scenes.scene_stage import EVERYWHERE, ON_POSTGRESQL, Stage, holds_for, minimal, plays
 from program import LONGEST, wait_until
 from timing_vectors import FIXED
 
@@ -180,6 +180,33 @@ def test_a_wait_that_ends_behind_others_sends_no_poll_but_a_wait_of_zero_passes_
     a.proxy(f"fail 53200 out of memory for now at {ME}")
     wait_until(lambda: a.proxy("barred") >= 2)
     assert "memory for now" in " ".join(wait_until(a.send("acquire k 50").reply))
+
+
+@ON_POSTGRESQL
+@minimal
+def test_a_call_that_does_not_wait_is_never_in_line(stage: Stage, engine: str) -> None:
+    def line_after_poll(a: Busy, call: str) -> list[str]:
+        """The client can send nothing further for a call while its poll's answer is withheld."""
+        key = next(KEYS)
+        rival(stage, key)
+        a.proxy(f"hold-answer {ME}")
+        order = a.send(call.format(key))
+        wait_until(lambda: a.proxy("withheld"))
+        line, before = stage.line(key), a.proxy("count fence_resign")
+        a.proxy("free")
+        assert order.answer() == "contended" and stage.line(key) == ["rival"]
+        assert ME in line or a.proxy("count fence_resign") == before
+        return line
+
+    a, calls = Busy(stage), ("acquire {} 0", "once {} 1 0")
+    assert [line_after_poll(a, call) for call in calls] == [["rival"]] * 2
+
+    # The clients know Citus by this view, which only the SQL edition ignores.
+    if engine == "sql" and stage.client != "java":
+        stage.database.rows("CREATE VIEW fence_internal.distributed AS SELECT true")
+        a.actor.close()
+        a = Busy(stage)
+        assert [line_after_poll(a, call) for call in calls] == [["rival", ME]] * 2
 
 
 @ON_POSTGRESQL

@@ -69,7 +69,7 @@ class PostgresConnection(Connection):
         db.prepare_threshold = None  # a pooler may lack prepared statements
         db.add_notice_handler(self.take_notice)
         (self.read_committed, read_only, missing, too_old, self.has_line,
-         self.has_once), = await self.run(sql.GREET, (), limit)
+         self.has_once, self.has_tries), = await self.run(sql.GREET, (), limit)
         if missing or too_old:
             raise SetupError(MISSING.format(escape(db.info.dbname)) if missing else TOO_OLD)
         if read_only:
@@ -130,7 +130,7 @@ class PostgresConnection(Connection):
             return ReadOnly(READ_ONLY)
         if state in SETUP and query in (sql.GREET, sql.CAMPAIGN, sql.TRY_ACQUIRE, sql.CLAIM,
                                         sql.ONCE, sql.VALUE, sql.OWNERS, sql.MEMBERS, sql.LOCATE,
-                                        sql.OPEN):
+                                        sql.OPEN, *sql.TRIES.values()):
             advice = SETUP[state].format(f" '{values[0]}'" if values else "")
             replaced = SetupError(escape(f"{advice} ({state}: {one_line(error)})"))
             replaced._code = state

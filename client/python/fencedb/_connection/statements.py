@@ -86,15 +86,22 @@ def begin(db: Any) -> Sql:
 
 
 # The rest is for PostgreSQL only.
+# Each poll in a form that resigns if it loses, and so takes the first three values again. A
+# volatile function in FROM runs once, and only CASE fixes the order of evaluation.
+TRIES = {poll: Sql("", f"SELECT answer FROM {poll.marked.removeprefix('SELECT ')} AS answer"
+                       " WHERE CASE WHEN answer->'position' IS NULL THEN true"
+                       " ELSE fence.fence_resign(?, ?, ?) IS NOT NULL END")
+         for poll in (CAMPAIGN, ONCE)}
+IS_DISTRIBUTED = ("EXISTS (SELECT FROM pg_catalog.pg_class WHERE relname = 'distributed'"
+                  " AND relnamespace = to_regnamespace('fence_internal'))")
 GREET = Read("SELECT current_setting('transaction_isolation') = 'read committed',"
              " current_setting('transaction_read_only') = 'on', to_regnamespace('fence') IS NULL,"
              " to_regprocedure('fence.try_fence_acquire(text, text, bigint, bigint)') IS NULL,"
              " to_regprocedure('fence.fence_resign(text, text, text)') IS NOT NULL,"
              " EXISTS (SELECT FROM pg_catalog.pg_proc WHERE proname = 'fence_once'"
-             " AND pronamespace = to_regnamespace('fence'))")
+             f" AND pronamespace = to_regnamespace('fence')), NOT {IS_DISTRIBUTED}")
 PING = Read("SELECT 1")
-DISTRIBUTED = Read("SELECT EXISTS (SELECT FROM pg_catalog.pg_class WHERE relname = 'distributed'"
-                   " AND relnamespace = to_regnamespace('fence_internal'))")
+DISTRIBUTED = Read(f"SELECT {IS_DISTRIBUTED}")
 BACKEND = Read("", "SELECT pg_backend_pid()::int8, txid_current()")
 # Fence comes first, because the SQL edition's short path needs a transaction that has no ID yet.
 ASSERT_WITH_ID = Sql("", "SELECT fence.fence_assert(?, ?, ?, ?)::text, txid_current()")

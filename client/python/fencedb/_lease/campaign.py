@@ -61,7 +61,8 @@ class Campaign(Waiter):
         self.awaits_database = candidate.lease.standing or not self.endless
         job = candidate.job
         self.kind: object = job and (job.calls.tick, job.calls.interval_ms)  # of its queue
-        self.is_alone = wait <= 0  # in a queue of its own
+        self.is_try = wait <= 0
+        self.is_alone = self.is_try  # in a queue of its own
         self.poll: Poll | None = None  # its latest
         self.polling: Detached | None = None
         self.outcome = Outcome({})
@@ -147,7 +148,7 @@ class Campaign(Waiter):
     async def attempt(self) -> None:
         """Polls, and notes the outcome."""
         self.poll = poll = Poll(self.candidate, self.queue, self.began, self.limit.end,
-                                self.give_up)
+                                self.give_up, self.is_try)
         try:
             await self.session.connect(self.give_up)
             self.polling = Detached(partial(self.send, poll))

@@ -28,7 +28,8 @@ LOOP_ENDS = asyncio.CancelledError, GeneratorExit  # nothing else cancels the ta
 
 async def try_once(candidate: Candidate, give_up: GiveUp) -> bool:
     """One poll, which leaves no place in the line. It waits a second for SQLite's lock."""
-    poll = Poll(candidate, Queue(candidate.lease.name, None), now(), now() + 1, give_up)
+    poll = Poll(candidate, Queue(candidate.lease.name, None), now(), now() + 1, give_up,
+                is_try=True)
     try:
         await poll.run()
         if poll.answer["owned"]:
@@ -54,12 +55,13 @@ def log_waiting(candidate: Candidate, outcome: Outcome) -> None:
 
 class Poll:
     def __init__(self, candidate: Candidate, queue: Queue, began: float, end: float,
-                 give_up: GiveUp) -> None:
-        """`began` and `end` are those of the call's wait."""
+                 give_up: GiveUp, is_try: bool) -> None:
+        """`began` and `end` are those of the call's wait. A try is a call that does not wait."""
         self.candidate, self.queue, self.give_up = candidate, queue, give_up
         self.session, self.pool = candidate.session, candidate.session.pool
         self.name, self.place, self.who = queue.name, queue.place, queue.place.who
-        self.began, self.end = began, end
+        self.began, self.end, self.is_try = began, end, is_try
+        self.resigns = False  # Its statement leaves the line if it loses.
         self.is_wanted = True  # until its call has ended
         self.answer: Answer = {}
 
@@ -73,6 +75,7 @@ class Poll:
                 return
             self.sent, self.answer, job = now(), {}, self.candidate.job
             self.queue.was_released = False
+            self.resigns = self.is_try and connection.has_tries
             with connection.waiting_at_most(max(self.end - self.sent, 0) or None):
                 answer = await (self.once(connection, job) if job else self.campaign(connection))
         finally:
@@ -94,6 +97,8 @@ class Poll:
 
     async def ask(self, connection: Connection, query: sql.Sql, *values: object) -> Any:
         entry = self.place.entry
+        if self.resigns and query in sql.TRIES:
+            query, values = sql.TRIES[query], (*values, *self.who)
         if query.writes and connection.has_line:
             self.place.entry = Message(self.name, sql.RESIGN, self.who)
         try:
@@ -118,6 +123,8 @@ class Poll:
         if answer["owned"]:  # without a line, only the epoch can give the key up
             self.me = (*self.name, int(answer["epoch"]), answer.get("writer", self.who[2]))
             self.place.entry = release_of(self.me)
+        elif self.resigns and "position" in answer:
+            self.place.entry = None
         return answer
 
     async def once(self, connection: Connection, job: Job) -> Answer:

@@ -6,7 +6,10 @@ import fencedb.FenceException.Unavailable;
 import fencedb.Waiters.Waiter;
 import java.lang.System.Logger.Level;
 import java.util.ArrayDeque;
+import java.util.ArrayList;
+import java.util.Collections;
 import java.util.Deque;
+import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
@@ -18,11 +21,17 @@ import org.jspecify.annotations.Nullable;
  * polls run on the channel's thread, so a call can leave at any time without ending a statement.
  */
 final class Campaign {
-  private static final String MEMBERS =
-      "SELECT * FROM pg_catalog.jsonb_each_text(fence.%s(?, ?, " + Secret.PLACEHOLDER + ", %s))";
-  private static final String CAMPAIGN = MEMBERS.formatted("fence_campaign", "?, ?");
-  private static final String ONCE =
-      MEMBERS.formatted("fence_once", "?::bigint, ?::bigint, ?, ?, ?");
+  private static final String WHO = "?, ?, " + Secret.PLACEHOLDER;
+  private static final String CAMPAIGN = "fence.fence_campaign(" + WHO + ", ?, ?)";
+  private static final String ONCE = "fence.fence_once(" + WHO + ", ?::bigint, ?::bigint, ?, ?, ?)";
+
+  /**
+   * Makes a poll resign if it loses. A volatile function in FROM runs once, and only CASE fixes the
+   * order of evaluation. Citus needs no other form, because it forwards no poll of this client.
+   */
+  private static final String TRY =
+      "(SELECT answer FROM %s AS answer WHERE CASE WHEN answer->'position' IS NULL THEN true"
+          + (" ELSE fence.fence_resign(" + WHO + ") IS NOT NULL END)");
 
   /** Ends when no call is left, and the first attempt to resign has been made. */
   final CompletableFuture<Boolean> ended = new CompletableFuture<>();
@@ -145,25 +154,26 @@ final class Campaign {
     long lease = Timing.millis(session.timing.lease());
     long unanswered = session.calls.unanswered();
     Request.Schedule job = request.schedule();
+    List<Object> who = List.of(name.namespace(), name.key(), writer);
+    List<@Nullable Object> values = new ArrayList<>(who);
+    if (job == null) {
+      Collections.addAll(values, lease, session.label);
+    } else {
+      long waited = (Clock.now() - first.began()) / Timing.MILLISECOND;
+      Collections.addAll(values, job.tick(), job.minIntervalMillis(), lease, session.label, waited);
+    }
+    String call = job == null ? CAMPAIGN : ONCE;
+    boolean isTry = request.waitFor() == 0;
+    if (isTry) {
+      call = TRY.formatted(call);
+      values.addAll(who);
+    }
+    String members = "SELECT * FROM pg_catalog.jsonb_each_text(" + call + ")";
     try {
-      Answer answer =
-          job == null
-              ? session.calls.query(
-                  deadline, CAMPAIGN, name.namespace(), name.key(), writer, lease, session.label)
-              : session.calls.query(
-                  deadline,
-                  ONCE,
-                  name.namespace(),
-                  name.key(),
-                  writer,
-                  job.tick(),
-                  job.minIntervalMillis(),
-                  lease,
-                  session.label,
-                  (Clock.now() - first.began()) / Timing.MILLISECOND);
+      Answer answer = session.calls.query(deadline, members, values.toArray());
       synchronized (session.waiters) {
         answered = true;
-        placed = true;
+        placed = !isTry || answer.is("owned");
       }
       return answer;
     } finally {
