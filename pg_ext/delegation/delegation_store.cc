@@ -115,10 +115,7 @@ void write_delegation(const RecordName& name, const StoredDelegation& stored) {
   values[column_flush_to] = Int64GetDatum(static_cast<int64_t>(stored.flush_to));
   nulls[column_request] = stored.request.empty();
   values[column_request] = text_datum(stored.request);
-  const ItemPointerData place = store_at_place(table, stored.row, values, nulls);
-  if (ItemPointerIsValid(&place)) {
-    remember_place(name, place);
-  }
+  remember_place(name, store_at_place(table, stored.row, values, nulls));
   table_close(table, NoLock);
 }
 

@@ -34,7 +34,7 @@ void write(const RecordName& name, const ItemPointerData& replaced, int64_t epoc
                                 BoolGetDatum(released), label};
   bool nulls[column_count] = {};
   nulls[column_label] = label == 0;
-  store_at_place(table, replaced, values, nulls);
+  remember_place(cached_as(name), store_at_place(table, replaced, values, nulls));
   table_close(table, NoLock);
 }
 

@@ -102,7 +102,7 @@ void write_lease(const RecordName& name, const StoredLease& stored) {
                                 Int64GetDatum(lease.deadline_ms),
                                 Int64GetDatum(lease.length_ms)};
   bool nulls[column_count] = {};
-  store_at_place(table, stored.row, values, nulls);
+  remember_place(cached_as(name), store_at_place(table, stored.row, values, nulls));
   table_close(table, NoLock);
 }
 

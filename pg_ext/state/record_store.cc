@@ -298,7 +298,7 @@ void write_record(const RecordName& name, const StoredRecord& record) {
   if (record.published.known) {
     values[column_published] = bytes_datum(record.published.value.bytes);
   }
-  store_at_place(table, record.row, values, nulls);
+  remember_place(name, store_at_place(table, record.row, values, nulls));
   table_close(table, NoLock);
 }
 

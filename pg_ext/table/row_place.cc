@@ -84,6 +84,9 @@ ItemPointerData recall_place(const RecordName& name) {
 }
 
 void remember_place(const RecordName& name, const ItemPointerData& place) {
+  if (place.ip_posid == InvalidOffsetNumber) {
+    return;
+  }
   KnownPlace* one = find_place(name.hash);
   keep(one != nullptr ? one : &known[name.hash % bucket_count].places[tag_of(name.hash) % 8],
        name.hash, place);

@@ -11,7 +11,7 @@ namespace fence {
 
 // Not valid: none is known.
 ItemPointerData recall_place(const RecordName& name);
-// Another name may lose its place for it.
+// Another name may lose its place for it. A place that is not valid is ignored.
 void remember_place(const RecordName& name, const ItemPointerData& place);
 
 // The index had to be asked for the row at that place. A session to which that keeps happening
