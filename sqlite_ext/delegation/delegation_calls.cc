@@ -255,8 +255,7 @@ bool release_stored(Connection* connection, const LockCall& call, LockState* sta
   }
   stored->released = true;
   progress->partial = true;
-  return store_delegation(connection, state->seal_key(), call.name, state->delegation, true,
-                          failure);
+  return store_released(connection, state->seal_key(), call.name, state->delegation, failure);
 }
 
 }  // namespace

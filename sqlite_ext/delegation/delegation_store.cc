@@ -213,6 +213,12 @@ bool store_delegation(Connection* connection, const SealKey& seal_key, const Loc
                           seal_key, name, delegation, true, failure);
 }
 
+bool store_released(Connection* connection, const SealKey& seal_key, const LockName& name,
+                    const StoredDelegation& delegation, Failure* failure) noexcept {
+  return write_delegation(connection, Sql::release_delegation, seal_key, name, delegation, true,
+                          failure);
+}
+
 bool read_delegations_of(Connection* connection, const SealKey& seal_key, const WriterHash& holder,
                          Arena* arena, NamedDelegation** first, Failure* failure) noexcept {
   Use use(connection, Sql::delegations_of_holder);

@@ -19,6 +19,10 @@ bool read_delegation(Connection* connection, const SealKey& seal_key, const Lock
 // there: in the place of the one that is stored.
 bool store_delegation(Connection* connection, const SealKey& seal_key, const LockName& name,
                       const StoredDelegation& delegation, bool there, Failure* failure) noexcept;
+// Only `released` may differ from the stored row. SQLite rewrites each index on a column that an
+// UPDATE sets, so setting no other column saves a page.
+bool store_released(Connection* connection, const SealKey& seal_key, const LockName& name,
+                    const StoredDelegation& delegation, Failure* failure) noexcept;
 
 // Several of them, whose names lie in an arena.
 struct NamedDelegation {

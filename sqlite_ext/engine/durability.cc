@@ -140,9 +140,10 @@ QuickCommit::QuickCommit(Connection* connection) noexcept : connection_(connecti
   JournalMode mode;
   Failure unused;
   int level = 0;
+  // The level is read first, because at NORMAL it saves reading the journal mode.
   if (sqlite3_get_autocommit(connection->db) == 0 ||
-      !read_journal_mode(connection, &mode, &unused) || std::strcmp(mode.name, "wal") != 0 ||
-      !read_number(connection, Sql::synchronous, &level, &unused) || level <= normal) {
+      !read_number(connection, Sql::synchronous, &level, &unused) || level <= normal ||
+      !read_journal_mode(connection, &mode, &unused) || std::strcmp(mode.name, "wal") != 0) {
     return;
   }
   restore_ = level;

@@ -203,6 +203,8 @@ constexpr const char* texts[] = {
     "UPDATE main.fence_delegation_v1 SET holder = ?3, epoch = ?4, incarnation = ?5, first = ?6,"
     " counter = ?7, deadline_ms = ?8, recalled_ms = ?9, released = ?10, recovery = ?11,"
     " request = ?12, seal = ?13 WHERE scope = +?1 AND key = +?2",
+    "UPDATE main.fence_delegation_v1 SET released = ?10, seal = ?13"
+    " WHERE scope = +?1 AND key = +?2",
     "DELETE FROM main.fence_delegation_v1 WHERE scope = +?1 AND key = +?2",
     "SELECT seq, scope, key, holder, since_ms, seen_ms, until_ms, seal FROM main.fence_waiter_v1"
     " WHERE scope = +?1 AND key = +?2 ORDER BY seq",

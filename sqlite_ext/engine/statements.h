@@ -94,6 +94,7 @@ enum class Sql : unsigned char {
   oldest_delegations,      // that lapsed before a time, so many at most
   insert_delegation,
   update_delegation,
+  release_delegation,
   delete_delegation,
   waiters,           // of a key, in their order
   waiters_of_scope,  // their numbers and keys; if it is NULL, all, and those for leases too

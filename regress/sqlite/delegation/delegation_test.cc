@@ -28,6 +28,13 @@ TEST_F(Delegations, R10_a_renewal_has_a_greater_token_and_a_later_deadline) {
   EXPECT_EQ(db.value(left), "1") << "never an earlier deadline";
 }
 
+TEST_F(Delegations, a_release_writes_only_its_row_and_the_index_of_holders) {
+  const std::string granted = token(grant('a'));
+  ASSERT_OK(db, "PRAGMA wal_checkpoint(TRUNCATE)");
+  EXPECT_EQ(db.value(release_lock('a', granted)), "1");
+  EXPECT_EQ(db.value("PRAGMA wal_checkpoint"), "0|2|2") << "busy, pages written, pages copied";
+}
+
 TEST_F(Delegations, R31_R37_a_lease_that_has_lapsed_is_free_after_the_skew) {
   token(grant('a'));
   clock_ahead_ms += 30000;
