@@ -64,7 +64,9 @@ void Takeover::hold_for_transaction(int64_t honoured_ms) {
 // read again under the locks.
 bool Takeover::is_free() {
   record_ = read_record(name_, Reading::glance);
-  lease_ = record_.exists ? read_lease(name_) : StoredLease();
+  // A key that is taken without a lease has seldom had one.
+  has_no_lease_ = !record_.exists || (lease_ms_ == 0 && !may_have_lease(name_));
+  lease_ = has_no_lease_ ? StoredLease() : read_lease(name_);
   const Record owner = record_.ownership();
   // A claim of this term has ended whatever lease the key had.
   const bool claimed_here = owner.state != RecordState::none && !owner.outdated;
@@ -118,7 +120,7 @@ bool Takeover::blocks_the_line() const {
 }
 
 bool Takeover::is_free_under_lock(Maybe<RecordName>* renewer) {
-  if (!is_free() || !record_.exists || lease_.settled) {
+  if (!is_free() || has_no_lease_ || lease_.settled) {
     return remaining_ms_ == 0;
   }
   *renewer = find_renewer(name_, lease_);

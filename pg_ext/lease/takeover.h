@@ -60,6 +60,7 @@ class Takeover {
   int64_t lease_ms_;
   StoredRecord record_;
   StoredLease lease_;
+  bool has_no_lease_ = false;  // No renewal is writing the key's first lease either.
   LeaseClock clock_;
   HistoryWriter history_;
   int64_t remaining_ms_ = 0;

@@ -52,6 +52,11 @@ StoredLease read_lease(const RecordName& name) {
   return stored;
 }
 
+bool may_have_lease(const RecordName& name) {
+  return recall_place(cached_as(name)).ip_posid != InvalidOffsetNumber ||
+         may_have_row(table_of(relations().lease, name), name);
+}
+
 // The note has the time in its lower bits, and above them the run and the shards that it is about.
 // It needs no lock, because any reading of the clock after a move is late enough.
 LeaseClock count_from_arrival(LeaseClock clock) {

@@ -18,6 +18,10 @@ struct StoredLease {
 // What is committed now, or this transaction's own, whatever the snapshot.
 StoredLease read_lease(const RecordName& name);
 
+// False if the key has no lease row, not even an uncommitted one. That answer takes one search of
+// the index, where read_lease() takes two.
+bool may_have_lease(const RecordName& name);
+
 // A row of the table, as a scan found it.
 StoredLease lease_of(TupleTableSlot* row);
 

@@ -106,6 +106,16 @@ def test_a_takeover_waits_for_an_uncommitted_renewal(scene, take, leased):
     assert scene.ask("SELECT epoch FROM fence.fence_leases WHERE key = %s", scene.key) == 1
 
 
+def test_a_takeover_without_a_lease_waits_for_an_uncommitted_first_lease(scene):
+    expire_lease(scene, leased=False)
+    renewer, rival = scene.connect(), session(scene, evict_after=HOUR)
+    with renewer.transaction():
+        assert renew_many(scene, renewer, scene.key) == {}
+        taken = Background(call, scene, rival, TAKE["acquire"], 0)
+        wait_until(lambda: taken.done() or scene.waiting())
+    assert taken.get()["owned"] is False
+
+
 @pytest.mark.parametrize("leased", [True, False], ids=["expired", "unleased"])
 @pytest.mark.parametrize("holder", ["acquire", "depose", "renewer"])
 def test_a_locked_key_is_reported_and_delays_no_other(scene, holder, leased):
