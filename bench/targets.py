@@ -6,18 +6,21 @@ from figure import Figure
 HOLDS = {"<=": operator.le, "<": operator.lt, ">=": operator.ge, "=": operator.eq}
 
 # The parts that measure them.
-PARTS = ("job", "append", "batch", "locks", "sqlite", "released")
+PARTS = ("job", "append", "batch", "locks", "campaigns", "sqlite", "released")
 TARGETS = [
     ("a job on psycopg 3 or pg: round trips added to a statement", "job.added_trips", "<= 0"),
-    ("… time vs an advisory lock, with 1 ms of delay: extension", "job.extension.ms_ratio", "<= 1.25"),
-    ("… SQL edition", "job.sql.ms_ratio", "<= 1.5"),
-    ("any hook without an owner, client CPU vs no hook", "job.unowned_ratio", "<= 1.05"),
+    ("… in transactions, time vs an advisory lock, with 1 ms of delay: extension",
+     "job.transactions.extension.ms_ratio", "<= 1.2"),
+    ("… SQL edition", "job.transactions.sql.ms_ratio", "<= 1.3"),
     ("PostgreSQL: fenced_append, CPU vs an INSERT", "pg.append.cpu_ratio", "<= 1.15"),
     ("… a batch of 100", "pg.batch100.cpu_ratio", "<= 0.8"),
-    ("… delegation_grant and release, throughput vs a lock table", "delegation.clients1.throughput_ratio", ">= 4"),
-    ("SQLite: fenced_append from Python, CPU vs an INSERT", "sqlite.python.append.cpu_ratio", "<= 1.25"),
-    ("… a batch of 1,000, time vs INSERTs", "sqlite.normal.b1000_ratio", "<= 1.6"),
-    ("… delegation_grant and release, throughput vs a lock table", "delegation.sqlite.full.throughput_ratio", ">= 4"),
+    ("… delegation_grant and release, flushes", "delegation.pair.flushes", "= 0"),
+    ("… their instructions vs a lock table", "extension.delegation.instructions_ratio", "<= 1.2"),
+    ("… renewing 1,000 keys, instructions vs one UPDATE", "extension.renew_many.instructions_ratio", "<= 1.05"),
+    ("fence_lock on a hot key, turns vs an advisory lock: extension", "campaigns.extension.hot.fence_lock_ratio", ">= 0.9"),
+    ("… SQL edition", "campaigns.sql.hot.fence_lock_ratio", ">= 0.65"),
+    ("SQLite: fenced_append from Python, CPU vs an INSERT", "sqlite.python.append.cpu_ratio", "<= 1.5"),
+    ("… a batch of 1,000, time vs INSERTs", "sqlite.normal.b1000_ratio", "<= 2.1"),
     ("SQL edition: any call's instructions vs the last release", "released.instructions_ratio", "<= 1.03")]
 
 

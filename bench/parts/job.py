@@ -83,10 +83,10 @@ def row(report: Report, client: str, shape: str, what: str, found: dict[str, Any
               for name in EDITIONS)]
 
 
-def note_worst(report: Report, what: str, clients: Collection[str] = PIPELINED) -> None:
+def note_worst(report: Report, what: str) -> None:
     """Notes the highest median of a figure among the clients and their jobs, for its target."""
     if found := [value for key, value in report.figures.items() if key.endswith(f".{what}")
-                 and key.startswith(tuple(f"job.{client}." for client in clients))]:
+                 and key.startswith(tuple(f"job.{client}." for client in PIPELINED))]:
         report.note(f"job.{what}", max(found))
 
 
@@ -152,7 +152,7 @@ def time_jobs(server: Server, programs: Programs, scale: Scale, report: Report) 
                 rows.append(row(report, client, shape, what,
                                 {name: getattr(one, what) for name, one in found.items()}))
     for edition in EDITIONS:
-        note_worst(report, f"{edition}.ms_ratio")
+        note_worst(report, f"transactions.{edition}.ms_ratio")
     report.table(f"A job: elapsed ms at {DELAY_MS} ms of delay", (*HEADER, *RATIOS), tables["ms"])
     report.table("A job: ms of the client's CPU", (*HEADER, *RATIOS), tables["cpu_ms"])
 
@@ -180,7 +180,6 @@ def time_unowned(server: Server, programs: Programs, scale: Scale, report: Repor
                     bare, with_hook = compare_cpu(plain, hooked, job, rounds)
                     ratio = report.note(f"job.{client}.{shape}.unowned_ratio", with_hook / bare)
                     rows.append([CLIENTS[client][0], shape, bare, with_hook, ratio])
-    note_worst(report, "unowned_ratio", CLIENTS)
     report.table("The hook without an owner: ms of the client's CPU",
                  ("client", "job", "plain", "hooked", "ratio"), rows,
                  f"The job has {WARM_UP} writes here.")

@@ -1,4 +1,4 @@
-"""Server instructions of the SQL edition's calls, beside those of the last release."""
+"""Server instructions: the SQL edition vs the last release, the extension's locks vs plain SQL."""
 # The modules of bench/ have no annotations and are not on the path that mypy searches.
 # mypy: disable-error-code="import, misc"
 import json
@@ -7,10 +7,11 @@ from typing import Any, Iterable
 
 import bulk_cases
 import callgrind
-from parts import acquire, campaigns
+from parts import acquire, campaigns, locks
 from parts.sql_edition import APP, SqlStage
 from pgserver import Server
 from report import Report
+from stage import Stage
 from variants import CLAIM, OWNER, PAIR, batches, in_block
 from work import NAMESPACE, WRITER, Work, key_of
 
@@ -72,6 +73,23 @@ BULK_TABLE = f"""SET search_path = public, fence;
     INSERT INTO fenced SELECT i, i, 0 FROM generate_series(1, {ROWS}) AS i;
     GRANT ALL ON fenced TO {APP}; {bulk_cases.PROTECT}; {bulk_cases.LIST_COLUMNS}"""
 
+BATCH = campaigns.owners_of(1000)
+# The subquery makes the server parse the JSON at each call, as it does a client's parameter.
+LISTED = f"(SELECT '{json.dumps(BATCH)}')::jsonb"
+TURN = ["SELECT owner FROM lock WHERE name = {key}",
+        "UPDATE lock SET until = now() WHERE name = {key}", "COMMIT"]
+# By the name of its figure: the title, the baseline, and the extension's work.
+LOCKS = {
+    "delegation": ("record lock and release vs a lock table", locks.PAIRS["table"],
+                   locks.PAIRS["fence"]),
+    "acquire": ("acquire and release vs a lease table", locks.PAIRS["table"], CASES["acquire"][1]),
+    "renew_many": ("renewing 1,000 keys vs one UPDATE",
+                   *(Work([" ".join(text.split()) % LISTED])
+                     for text in campaigns.BATCHES.values())),
+    "fence_lock": ("a transaction with fence_lock vs an advisory lock",
+                   *(Work(["BEGIN", f"SELECT {lock}", *TURN]) for lock in (
+                       "pg_advisory_xact_lock({number})", "fence.fence_lock({namespace}, {key})")))}
+
 
 class ReleasedStage(SqlStage):
     def script(self) -> Path:
@@ -90,7 +108,27 @@ def count(kind: type[SqlStage], names: Iterable[str] = CASES, change: str = "") 
     return counted
 
 
+def count_locks(report: Report) -> None:
+    with Server(conf=callgrind.SETTINGS) as server, Stage(server) as stage:
+        locks.make_tables(stage.session)
+        campaigns.lease_all(stage, stage.session, BATCH)
+        # The UPDATE is to find its rows by the index, as it would in a table with further leases.
+        stage.sql("ALTER SYSTEM SET enable_hashjoin = off")
+        stage.sql("ALTER SYSTEM SET enable_mergejoin = off")
+        server.stop()
+        server.start(under=callgrind.command(server))
+        plain, fence = (callgrind.by_driver(
+            stage, {name: works[side] for name, (_, *works) in LOCKS.items()}, REPEATS)
+            for side in (0, 1))
+    report.table("The extension: instructions beside plain SQL, by a driver",
+                 ("call", "plain SQL", "extension", "ratio"),
+                 [(title, plain[name], fence[name],
+                   report.note(f"extension.{name}.instructions_ratio", fence[name] / plain[name]))
+                  for name, (title, *_) in LOCKS.items()])
+
+
 def run(_server: Server, _scale: Any, report: Report) -> None:
+    count_locks(report)
     before, now = count(ReleasedStage), count(SqlStage)
     report.note("released.instructions_ratio", max(now[name] / before[name] for name in CASES))
     report.table(f"The SQL edition: instructions beside {RELEASE}, by a driver",

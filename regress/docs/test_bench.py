@@ -88,7 +88,7 @@ def test_a_run_leaves_figures_and_their_targets(tmp_path):
                           capture_output=True, text=True, check=False, timeout=300)
     assert done.returncode == 0, done.stderr
     figures = json.loads((tmp_path / "latest.json").read_text())
-    assert {key for _, key, _ in TARGETS if key.startswith("pg.")} <= set(figures)
+    assert {key for _, key, _ in TARGETS if key.startswith(("pg.", "campaigns."))} <= set(figures)
     assert len(plot.costs(figures)) == 1
     # Only the hand-written renewal waits for the disk.
     assert figures["acquire.fence.renew.flushes"] < 0.5 < figures["acquire.table.renew.flushes"]
