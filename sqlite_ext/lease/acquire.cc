@@ -53,7 +53,10 @@ class Acquire {
   }
 
  private:
-  bool has_turn() const noexcept { return key_.has_turn(); }
+  bool has_turn() const noexcept {
+    return key_.has_turn() ||
+           (passes_waiters_ && key_.remaining_ms == 0 && key_.campaigns_ahead == 0);
+  }
 
   Connection* writing() noexcept;
   bool look(Connection* connection, Failure* failure) noexcept;
@@ -81,6 +84,7 @@ class Acquire {
   int64_t until_ms_ = 0;
   bool last_attempt_ = true;
   bool can_wait_ = true;
+  bool passes_waiters_ = false;
   int64_t seq_ = 0;  // its place in the queue; 0: none
 
   Takeover key_;  // what look() found
@@ -286,6 +290,8 @@ bool Acquire::run(Failure* failure) noexcept {
   sqlite3* db = caller_->db;
   until_ms_ = boot_ms() + wait_ms_;
   const bool has_snapshot = sqlite3_txn_state(db, "main") != SQLITE_TXN_NONE;
+  // Waiters need this transaction's write lock, so they must not keep it from a second key.
+  passes_waiters_ = is_lock_ && sqlite3_txn_state(db, "main") == SQLITE_TXN_WRITE;
   const bool needs_side = in_transaction(db) || sqlite3_txn_state(db, nullptr) != SQLITE_TXN_NONE;
   // A waiter's table locks in a shared cache would fail its neighbours' writes at once.
   if (needs_side || (wait_ms_ > 0 && shares_cache(db))) {

@@ -86,6 +86,14 @@ def test_the_next_waiter_gets_the_key_after_a_kill_and_after_a_rollback(db, queu
     assert acquired(last)[0] == EPOCH + 1
 
 
+def test_a_lock_passes_waiters_that_need_the_write_lock_of_its_transaction(db, queue_up):
+    queue_up().kill()  # Its place stays, and it cannot take the key first.
+    release(db)
+    db.executescript("BEGIN; SELECT fence_lock('n', 'first')")
+    (owner,), = db.execute("SELECT fence_lock('n', 'k')")
+    assert json.loads(owner)["epoch"] == str(EPOCH + 1)
+
+
 # What a waiter runs on the caller's connection: after it has stored its turn, to get the write
 # lock, and between two polls.
 HAS_TURN, LOCKS, POLLS = "busy_timeout", "SET epoch = epoch WHERE 0", "SELECT 1"
