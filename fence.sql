@@ -1079,12 +1079,11 @@ END IF;
 -- block with an EXCEPTION clause is a subtransaction, which passes its locks to the transaction or
 -- savepoint that has those writes. So every lock that matters after its call is taken in such a
 -- block. A block that writes nothing takes no transaction ID.
--- [PUBLIC may execute] It has only its caller's privileges.
--- [no search_path] It qualifies every name.
+-- [no search_path]
 CREATE OR REPLACE FUNCTION fence_internal.keep_lock(id bigint) RETURNS boolean STRICT LANGUAGE
   plpgsql AS $$
 BEGIN
-  RETURN pg_catalog.pg_advisory_xact_lock_shared(id) IS NOT NULL;
+  RETURN pg_advisory_xact_lock_shared(id) IS NOT NULL;
 EXCEPTION WHEN OTHERS THEN
   RAISE;
 END $$;
@@ -3938,7 +3937,8 @@ BEGIN
 END $$;
 
 -- It stores what an acquire without a lease does. Only the deadline lock shows its lease, which
--- begins after the evictions.
+-- begins after the evictions. Its last block repeats keep_lock, which the server would plan anew
+-- for each change of the search_path.
 -- [no search_path] It qualifies every name.
 CREATE OR REPLACE FUNCTION fence.fence_lock(namespace text, key text,
   lease_ms bigint DEFAULT 30000, wait_ms bigint DEFAULT 60000)
@@ -3956,8 +3956,12 @@ BEGIN
     END IF;
     EXIT WHEN done.result IS NOT NULL;
   END LOOP;
-  RETURN CASE
-    WHEN fence_internal.keep_lock(fence_internal.deadline_lock(lease_ms)) THEN done.result END;
+  BEGIN
+    RETURN CASE WHEN pg_catalog.pg_advisory_xact_lock_shared(fence_internal.deadline_lock(lease_ms))
+      IS NOT NULL THEN done.result END;
+  EXCEPTION WHEN OTHERS THEN
+    RAISE;
+  END;
 END $$;
 -- fence_campaign, which waits in line between its calls, and fence_depose.
 
@@ -7454,7 +7458,6 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.place_counts(timestamptz, bigint)',
     'fence_internal.places()',
     'fence_internal.site_of_primary()',
-    'fence_internal.keep_lock(bigint)',
     'fence_internal.key_lock(text, text)',
     'fence_internal.renewing_lock()',
     'fence_internal.deadline_lock(bigint)',

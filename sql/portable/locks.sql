@@ -24,11 +24,10 @@
 -- block with an EXCEPTION clause is a subtransaction, which passes its locks to the transaction or
 -- savepoint that has those writes. So every lock that matters after its call is taken in such a
 -- block. A block that writes nothing takes no transaction ID.
--- [PUBLIC may execute] It has only its caller's privileges.
--- [no search_path] It qualifies every name.
+-- [no search_path]
 CREATE FUNCTION fence_internal.keep_lock(id bigint) RETURNS boolean STRICT LANGUAGE plpgsql AS $$
 BEGIN
-  RETURN pg_catalog.pg_advisory_xact_lock_shared(id) IS NOT NULL;
+  RETURN pg_advisory_xact_lock_shared(id) IS NOT NULL;
 EXCEPTION WHEN OTHERS THEN
   RAISE;
 END $$;

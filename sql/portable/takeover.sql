@@ -394,7 +394,8 @@ BEGIN
 END $$;
 
 -- It stores what an acquire without a lease does. Only the deadline lock shows its lease, which
--- begins after the evictions.
+-- begins after the evictions. Its last block repeats keep_lock, which the server would plan anew
+-- for each change of the search_path.
 -- [no search_path] It qualifies every name.
 CREATE FUNCTION fence.fence_lock(namespace text, key text,
   lease_ms bigint DEFAULT @default_key_lease_ms, wait_ms bigint DEFAULT @default_lock_wait_ms)
@@ -412,6 +413,10 @@ BEGIN
     END IF;
     EXIT WHEN done.result IS NOT NULL;
   END LOOP;
-  RETURN CASE
-    WHEN fence_internal.keep_lock(fence_internal.deadline_lock(lease_ms)) THEN done.result END;
+  BEGIN
+    RETURN CASE WHEN pg_catalog.pg_advisory_xact_lock_shared(fence_internal.deadline_lock(lease_ms))
+      IS NOT NULL THEN done.result END;
+  EXCEPTION WHEN OTHERS THEN
+    RAISE;
+  END;
 END $$;
