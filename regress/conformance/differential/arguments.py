@@ -19,6 +19,7 @@ CALLS = {
     "oplog_metadata_upsert_many": (["name", "claims", "writer"], "owner"),
     "fence_acquire": (["name", "key", "lease", "wait"], ""),
     "try_fence_acquire": (["name", "key", "lease", "wait"], ""),
+    "fence_lock": (["name", "key", "term", "wait"], ""),
     "fence_renew": (OWNER + ["lease"], "owner"),
     "fence_release": (OWNER, "owner"),
     "fence_campaign": (["name", "key", "writer", "term", "label"], "owner"),

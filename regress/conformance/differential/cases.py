@@ -1,5 +1,6 @@
 """Scenarios with their answers, written by hand: (call, argument..., answer). A code is a
 refusal; None is "no entry" of a claim, and nothing of a statement."""
+from conformance.minted import stand_in
 
 OWNED = ("oplog_metadata_upsert", "n", "k", 5, "w1", None)
 HOUR = 3600000
@@ -276,6 +277,16 @@ CASES = {
         ("fence_acquire", "n", "k", HOUR, "ZF016"),
         ("fence_campaign", "n", "k", "w2", HOUR, "b", won(2)),
         ("fence_candidates", [("n", "k", 0, "b", 2), ("n", "k", 1, None, None)]),
+    ],
+    "a lock stands in line, and leaves no lease": [
+        ("fence_campaign", "n", "k", "w1", HOUR, won(1)),
+        ("fence_campaign", "n", "k", "w2", HOUR, waits(1)),
+        ("fence_resign", "n", "k", "w1", True),
+        ("fence_lock", "n", "k", HOUR, 0, "ZF016"),
+        ("fence_resign", "n", "k", "w2", True),
+        ("fence_lock", "n", "k", HOUR, 0,
+         {"epoch": 2, "writer": stand_in(1), "last": None, "remaining_ms": HOUR}),
+        ("fence_campaign", "n", "k", "w2", HOUR, won(3)),
     ],
     "a depose passes the line, and an assertion does not": [
         ("fence_campaign", "n", "k", "w1", HOUR, won(1)),

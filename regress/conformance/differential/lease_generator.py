@@ -59,6 +59,10 @@ class LeaseCalls:
 
     try_fence_acquire = fence_acquire
 
+    def fence_lock(self):
+        """It always passes wait_ms, because the default would wait a minute for a lease."""
+        return [*self.fence_acquire(), 0][:4]
+
     def fence_renew(self):
         return [*self.written(), self.lease_ms()]
 

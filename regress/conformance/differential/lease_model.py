@@ -102,6 +102,9 @@ class Leases:
             demand(refusal.code == "ZF016", refusal.code)
             return {"owned": False, **refusal.detail}
 
+    def fence_lock(self, where, lease_ms, _wait_ms):
+        return {**self.fence_acquire(where, 0), "remaining_ms": lease_ms}
+
     def fence_campaign(self, where, writer, lease_ms, label=None):
         key = self.key(where)
         if (key.standing(), key.writer) == ("owned", writer) and not self.is_released(where):

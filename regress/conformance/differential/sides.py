@@ -42,7 +42,7 @@ class SqliteSide:
             return self.ask_sql(sql)
         self.ask_sql("SAVEPOINT call")
         answer = self.ask_sql(sql)
-        if step[0].endswith("fence_acquire") and any(step[4:]):
+        if step[0].endswith(("fence_acquire", "fence_lock")) and any(step[4:]):
             self.turn_ends = time.monotonic() + TURN_S
         if not isinstance(answer, (Rows, Done)):
             self.ask_sql("ROLLBACK TO call")

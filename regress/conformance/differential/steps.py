@@ -55,6 +55,9 @@ def applies(step, model):
     protection = model.now.protections.get(step[1]) if step[0].startswith("row_") else None
     if protection and protection.owned is not None and step[0] == "row_upsert":
         return False  # SQLite needs the key of a conflicting row, whatever the upsert changes
+    if step[0] == "fence_lock":  # Only PostgreSQL refuses a key that is asserted but not taken.
+        where = tuple(arguments_for_model(step)[:2])
+        return where not in model.now.asserted or where in model.now.claims
     if step[0] not in TRANSACTION:
         # PostgreSQL stores renewals and releases at COMMIT.
         return step[0] not in ("fence_leases", "fence_candidates") or not model.stack
