@@ -130,6 +130,11 @@ def acquire(key, lease_ms=0):
     return f"SELECT try_fence_acquire('orders', '{key}', {lease_ms})"
 
 
+def assert_only_writers_lock(database):
+    lock = "SELECT fence_lock('orders', 'locked')->>'epoch'"
+    assert [database.ask(role, lock) for role in ("auditor", APP)] == ["42501", "1"]
+
+
 def assert_fenced(database, epoch=7, writer=A):
     """That owner of o-1 writes and nobody else does, and every floor, trim and grant holds."""
     with database.connect(APP) as db:

@@ -8,7 +8,8 @@ import release
 from commands import make_variable
 from copies import outcome
 from portable.sample import (AUDITOR, RELEASES, SUPERUSER, Database, acquire, append, assert_fenced,
-                             claim, fence_objects, new_database, old_strings, writers_at_work)
+                             assert_only_writers_lock, claim, fence_objects, new_database,
+                             old_strings, writers_at_work)
 from release import A, B
 from scene import Background, wait_until
 from sql_edition import APP, GRANTS, INSTALLER, SqlServer
@@ -65,6 +66,7 @@ def test_the_dump_of_a_release_restores_whole_and_is_fenced(empty, version, upgr
     assert empty.psql(INSTALLER, dump, "-o", "/dev/null") == ""
     if upgraded:
         assert install(empty) == ""
+        assert empty.ask(APP, "SELECT fence_lock('orders', 'o-1')") == "ZF007"
     assert empty.ask(APP, claim("o-1", 8, B)) == "ZF007"
     empty.execute(INSTALLER, "SELECT fence_adopt(); SELECT fence_lineage_accept()")
     empty.assert_as_recorded(version)
@@ -98,6 +100,7 @@ def test_an_upgraded_database_equals_a_new_one_and_its_owners_go_on(old, user):
         assert fence_objects(old) == fence_objects(new.fill()) != ""
     assert_unchanged(old, ["NOTICE", "is already installed"])
     assert_fenced(old)
+    assert_only_writers_lock(old)
 
 
 @pytest.mark.parametrize("version, replaced", [("0.4.0", ["fence_candidates", "fence_history"]),

@@ -5,7 +5,8 @@ import pytest
 import release
 from copies import outcome
 from portable.sample import (AUDITOR, RELEASES, SUPERUSER, Database, acquire, append, assert_fenced,
-                             claim, new_database, old_strings, writers_at_work)
+                             assert_only_writers_lock, claim, new_database, old_strings,
+                             writers_at_work)
 from release import A, B
 from replica import Replica
 from scene import Background, wait_until
@@ -82,6 +83,7 @@ def test_everything_is_kept_and_the_owners_go_on(old):
         assert outcome(db, acquire("released"))["epoch"] == "7"
         assert outcome(db, acquire("new"))["epoch"] == "1"
     assert_fenced(old)
+    assert_only_writers_lock(old)
     assert old.ask(APP, f"SELECT fence_release('orders', 'leased', 8, '{A}')") is True
     assert old.ask(APP, acquire("leased"))["epoch"] == "9"
     assert old.ask(APP, "SELECT current_setting('fence.evict_after')") == "700"

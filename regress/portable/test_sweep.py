@@ -70,8 +70,9 @@ def test_two_sweeps_beside_a_renewer_leave_no_lease(scene):
     assert [count(scene, table) for table in ("record", "lease", "handover")] == [0, 0, 0]
 
 
-@pytest.mark.parametrize("use", [f"SELECT fence.fence_assert({OWNER})", RENEW_MANY],
-                         ids=["assertion", "renewal"])
+@pytest.mark.parametrize("use", [f"SELECT fence.fence_assert({OWNER})", RENEW_MANY,
+                                 "SELECT fence.fence_lock({key}, 'k')"],
+                         ids=["assertion", "renewal", "lock"])
 def test_an_open_transaction_keeps_its_key_even_from_its_own_sweep(scene, use):
     abandon(scene)
     user = in_transaction(scene, use)

@@ -149,6 +149,10 @@ def test_the_cluster_opens_whole_and_its_owners_go_on(old, version, updated):
             old.sql(UPDATE)  # beside a session that has used the old objects
             assert_whole(db, version)
             assert db.execute(OF_TABLES).fetchall() == []
+            for role, epoch in ("auditor", "42501"), ("app", "1"):
+                db.execute(f"SET ROLE {role}")
+                assert outcome(db, "SELECT fence_lock('orders', 'new')->>'epoch'") == epoch
+            db.execute("RESET ROLE")
         expected = db.execute("SELECT fence_version()").fetchone()[0] if updated else version
         assert old.sql("SELECT extversion FROM pg_extension WHERE extname = 'fence'") == expected
         assert_fenced(db, 7, A)
