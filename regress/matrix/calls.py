@@ -131,6 +131,9 @@ LEASES = {
     "acquire": Call("fence_acquire($ns, 'k', 0)", '.*"epoch": "$1".*', stored=RAISED),
     "try acquire": Call("try_fence_acquire($ns, 'k' || $1, 3600000)", '.*"owned": true.*',
                         stored="count(*) FROM fence_leases WHERE namespace = $ns"),
+    # On SQLite, a call that may wait cannot write while a neighbour in a shared cache reads.
+    "lock": Call("fence_lock($ns, 'k')", '.*"epoch": "$1".*', stored=RAISED,
+                 sqlite={"sql": "fence_lock($ns, 'k', 30000, 0)"}),
     # A lease that is longer than the last one has to be stored.
     "renew": Call(f"fence_renew({OWNER}, 60000 * $1)", '.*"remaining_ms": [1-9].*', CLAIM),
     "release": Call(f"fence_release({EACH_OWNER})", TRUE,
@@ -364,7 +367,7 @@ KEEPS = {
     **dict.fromkeys(["append again", "append without epoch", "put text", "trim", "adopt",
                      "accept lineage", "install", "writer", "reader", "config"], ROW),
     **dict.fromkeys(["takeover", "try takeover", "acquire", "renew", "assert many", "release lock",
-                     "release locks", "campaign again"], EPOCH),
+                     "release locks", "campaign again", "lock"], EPOCH),
     **dict.fromkeys(["claim", "delete", "try acquire", "release", "campaign", "resign", "depose",
                      "once"], KEY),
     **dict.fromkeys(["poll", "renew many"], ROW),

@@ -128,7 +128,7 @@ def calls_that_wait(pair):
     table = {name: call for name, call in table_under("quorum").items()
              if ALONE in call.needs and not call.error}
     waiting = cut_short(pair, table, "client", "cancel")
-    assert {"claim", "acquire", "register", "set policy", "accept token"} <= set(waiting)
+    assert {"claim", "acquire", "lock", "register", "set policy", "accept token"} <= set(waiting)
     return waiting
 
 

@@ -133,9 +133,9 @@ def test_the_role_has_no_privilege_that_changes_fences_tables(scene):
           AND prosecdef AND has_function_privilege(oid, 'EXECUTE')
         ORDER BY 1""").fetchall() == [(name,) for name in (
             "acquire check_row depose evict_others finish_takeover is_superseded list_exemptions"
-            " list_keys may_replicate not_in_future once own_protection owned_columns passes"
-            " pending_trim read_keys read_log renew renew_many require_protection run_campaign"
-            " site_of_primary update_list update_mode").split()]
+            " list_keys lock_for_transaction may_replicate not_in_future once own_protection"
+            " owned_columns passes pending_trim read_keys read_log renew renew_many"
+            " require_protection run_campaign site_of_primary update_list update_mode").split()]
     for call in "register('job')", "store_mode('job', 'warn')", "own_protection('job')", \
             "declare_settings('job', 'n', '{}', 'anyone')":
         assert scene.run(scene.observer, "SELECT fence_internal." + call) == "42501", call
@@ -151,7 +151,7 @@ def test_every_function_that_a_session_enters_fixes_its_search_path(scene):
     # These run as their caller; see the next test.
     assert sorted(name for name, fixed in paths if not fixed) == [
         "asserted_keys", "check_delete", "check_insert", "exemptions", "fence_acquire",
-        "fence_campaign", "fence_depose", "fence_evict", "fence_once", "fence_renew",
+        "fence_campaign", "fence_depose", "fence_evict", "fence_lock", "fence_once", "fence_renew",
         "fence_renew_many", "is_exempt_update"]
 
 
@@ -188,7 +188,8 @@ def test_a_second_epoch_does_not_cover_what_the_first_wrote(scene):
     old = scene.connect()
     seconds = ("fence_assert({owner})", "oplog_metadata_upsert({owner})",
                "oplog_metadata_upsert('n', {key}, 3, {writer})", "fence_acquire('n', {key})",
-               "fenced_append({owner}, 9, 'p')", "fence_release({owner})", "fenced_delete({owner})")
+               "fenced_append({owner}, 9, 'p')", "fence_release({owner})", "fenced_delete({owner})",
+               "fence_lock('n', {key})")
     for first, second in itertools.product((STALE, f"{ASSERT}; {INSERT}"), seconds):
         scene.key += "+"
         scene.claim(1)

@@ -139,7 +139,8 @@ def test_a_revoke_closes_the_body_too(fence, revoked, change):
                                                 or outcome[1] != state)}
 
     assert effects() >= {"read_log", "read_keys", "update_list", "acquire", "run_campaign", "once",
-                         "depose", "evict_others", "is_superseded", "renew", "renew_many"}
+                         "depose", "evict_others", "is_superseded", "renew", "renew_many",
+                         "lock_for_transaction"}
     fence.run(fence.installer, f"REVOKE {revoked} FROM tenant")
     assert effects() == set()
 

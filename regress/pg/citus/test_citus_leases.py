@@ -89,6 +89,18 @@ def test_campaign_and_depose_are_routed(either: Cluster) -> None:
     assert either.ask(history) == ["1 deposed first", "2 failover"]
 
 
+def test_a_lock_is_routed(either: Cluster) -> None:
+    lock, lessee = "SELECT fence.fence_lock('n', %s, 60000, 0)", either.connect(user="lessee")
+    assert [either.ask(lock, key, by=lessee)["epoch"] for key in (7, "7")] == ["1", "2"]
+    for session, epoch in (either.at_key(), "1"), (either.connect(), "ZF012"):
+        session.execute("BEGIN")
+        got = outcome(lambda: either.ask(lock, either.key, by=session)["epoch"])
+        session.rollback()
+        assert got == epoch
+    acquire(either, 60000)
+    assert outcome(either.ask, lock, either.key) == "ZF016"
+
+
 def test_a_job_is_routed(either: Cluster) -> None:
     once, writer = "SELECT fence.fence_once('n', %s, %s, 7, 60000)", str(uuid.uuid4())
     run = either.ask(once, either.key, writer)["run"]

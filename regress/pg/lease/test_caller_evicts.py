@@ -17,6 +17,7 @@ pytestmark = pytest.mark.expects_in_log("fence terminated process", "fence canno
 # {ms} is the lease. The owner of epoch 2 takes the key from that of epoch 1.
 TAKEOVERS = {"acquire": "fence_acquire('n', {key}, {ms})",
              "try_acquire": "try_fence_acquire('n', {key}, {ms})",
+             "lock": "fence_lock('n', {key}, {ms}, 0)",
              "campaign": "fence_campaign('n', {key}, {writer}, {ms})",
              "once": "fence_once('n', {key}, {writer}, 1, lease_ms => {ms})",
              "depose": "fence_depose('n', {key})"}
@@ -106,7 +107,7 @@ def test_a_frozen_owner_is_evicted_and_counted(scene, name, logins):
         assert history(scene) == [("deposed" if name == "depose" else "expired", 1)]
 
 
-@pytest.mark.parametrize("name", LEASES)
+@pytest.mark.parametrize("name", [name for name in LEASES if name != "lock"])
 def test_the_lease_starts_after_the_eviction(scene, name):
     old, new = frozen_owner(scene, name, evict_after=700), Session(scene)
     idle_since = scene.ask("SELECT state_change FROM pg_stat_activity WHERE pid = %s", old.pid)
@@ -115,12 +116,13 @@ def test_the_lease_starts_after_the_eviction(scene, name):
                      " WHERE key = %s", idle_since, scene.key, by=scene.installer)
 
 
-def test_an_uncommitted_acquire_is_safe_for_the_lease_that_starts_then(scene):
-    old, new = frozen_owner(scene, "acquire", evict_after=700), Session(scene)
+@pytest.mark.parametrize("name", ["acquire", "lock"])
+def test_an_uncommitted_acquire_is_safe_for_the_lease_that_starts_then(scene, name):
+    old, new = frozen_owner(scene, name, evict_after=700), Session(scene)
     due = scene.ask("SELECT state_change + interval '700 ms' FROM pg_stat_activity WHERE pid = %s",
                     old.pid)
     new.db.execute("BEGIN")
-    new.call(TAKEOVERS["acquire"], ms=500)
+    new.call(TAKEOVERS[name], ms=500)
     assert scene.ask("""SELECT count(*) FROM fence_internal.lock WHERE pid = %s
         AND id BETWEEN fence_internal.deadline_lock(500 - fence_internal.ms_since(%s)) - 1
           AND fence_internal.deadline_lock(500)""", new.pid, due, by=scene.installer) > 0

@@ -24,6 +24,7 @@ CHANGES = [
     f"""oplog_metadata_upsert_many('all', '[{{"key": "staged", "epoch": 1}}]', '{A}')""",
     "fence_acquire('all', 'acquired', 0)",
     "try_fence_acquire('all', 'acquired', 0)",
+    "fence_lock('all', 'acquired')",
     f"fence_renew({MINE})",
     f"""fence_renew_many('[{{"namespace": "all", "key": "k", "epoch": 1, "writer": "{A}"}}]')""",
     f"fence_campaign('all', 'led', '{A}')",
@@ -251,7 +252,8 @@ def test_in_a_block_or_pipeline_the_commit_is_the_acknowledgement(pair, scene):
     mine = f"'n', '{scene.key}', 1, '{A}'"
     pair.cut()
     for sql in (scene.claim_sql(1), f"SELECT fence.fence_renew({mine})",
-                f"SELECT fence.fence_release({mine})", scene.claim_sql(2)):
+                f"SELECT fence.fence_release({mine})", scene.claim_sql(2),
+                "SELECT fence.fence_lock('n', 'locked')"):
         block = f"BEGIN; SAVEPOINT s; {sql}; RELEASE s"
         assert cut_short(pair, query("COMMIT"), before=block) == IN_DOUBT, sql
     wire = Wire(pair.primary, synchronous_commit="off")
