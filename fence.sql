@@ -279,22 +279,25 @@ BEGIN
       = (pg_current_xact_id_if_assigned(), ns COLLATE "C", pending_trim.key COLLATE "C"));
 END $$;
 
-IF old_version < '{0,2,0}' THEN
+IF old_version < '{0,8,0}' THEN
 -- Each record with the range of its log. A trim or delete skips the rows that a paused predecessor
 -- has locked, so an entry exists only if its epoch is above buried and its idx above trimmed.
 CREATE OR REPLACE VIEW fence_internal.log AS
 SELECT r.namespace, r.key, r.epoch, r.writer, r.deleted_at, r.buried, t.trimmed,
   coalesce((
-      SELECT max(e.idx) FROM fence_internal.entry AS e
+      SELECT e.idx FROM fence_internal.entry AS e
       WHERE (e.namespace, e.key) = (r.namespace, r.key) AND e.epoch > r.buried
-        AND e.idx > t.trimmed),
+        AND e.idx > t.trimmed
+      ORDER BY e.idx DESC LIMIT 1),  -- If most logs are short, max() would read this one whole.
     t.trimmed) AS last
 FROM fence_internal.record AS r,
   LATERAL (SELECT greatest(r.trimmed,
       CASE WHEN pg_current_xact_id_if_assigned() IS NOT NULL
         THEN fence_internal.pending_trim(r.namespace, r.key) END)
     OFFSET 0) AS t(trimmed);
+END IF;
 
+IF old_version < '{0,2,0}' THEN
 -- It has the record's namespace, so that a view checks the grant once for a key and not for each
 -- entry.
 CREATE OR REPLACE VIEW fence_internal.log_entry AS

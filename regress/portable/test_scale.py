@@ -141,6 +141,23 @@ def test_a_call_does_not_grow_with_the_tables(server, when_empty, with_one_key):
         assert not any(found.values()), str(found)
 
 
+def test_a_long_log_among_short_ones_is_not_read_whole(server):
+    def pages_of_a_batch(last):
+        before = pages(db)["entry_pkey"]
+        db.execute(f"SELECT fenced_append_many({own}, '{{{last + 1}}}', '{{p}}', {last})")
+        return pages(db)["entry_pkey"] - before
+
+    own = f"'n', 'k', 1, '{owner(1)}'"
+    fill = ("INSERT INTO fence_internal.entry SELECT generate_series({}), 1, 'n', {}, 'p'"
+            " FROM generate_series(1, {}) AS i").format
+    with server.database() as name, server.connect(user=INSTALLER, dbname=name) as db:
+        db.execute(f"SELECT oplog_metadata_upsert({own}); {fill('0, 9', 'i', 100)}")
+        db.execute("VACUUM ANALYZE fence_internal.entry")
+        few = [pages_of_a_batch(last) for last in range(-1, WARM_UP)][-1]
+        db.execute(fill(f"{WARM_UP + 1}, 20000", "'k'", 1))
+        assert pages_of_a_batch(20000) < few + 10
+
+
 def test_the_history_of_a_key_does_not_grow_with_the_other_keys(server):
     """Of a release that is kept, its successor, a depose, both trims, and the view."""
     def pages_of_a_round():
