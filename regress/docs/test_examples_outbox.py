@@ -1,4 +1,4 @@
-"""examples/recipes/outbox: late commits, members that freeze, die or hang, and a restore."""
+"""examples/recipes/outbox: late commits, and members that freeze, die or hang."""
 import re
 import shutil
 import signal
@@ -7,7 +7,7 @@ import pytest
 import variant
 from commands import succeed
 from node_modules import link_modules
-from pgserver import DATABASE, Server
+from pgserver import Server
 from program import LONGEST, wait_until
 from sql_edition import SqlServer
 
@@ -15,8 +15,6 @@ pytestmark = [pytest.mark.long, pytest.mark.expects_in_log("fence terminated pro
 
 RECIPE = variant.TOP / "examples/recipes/outbox"
 ADD = "INSERT INTO outbox(account, cents) VALUES (%s, %s)"
-WAITING = """SELECT 1 FROM outbox o JOIN checkpoint c USING (shard)
-             WHERE (o.tx, o.id) > (c.tx, c.id)"""
 # Loaded before the relay, this replaces the acknowledgement of its first event by an action.
 AT_FIRST_EVENT = """const write = process.stdout.write;
 process.stdout.write = (line, done) => {
@@ -39,7 +37,7 @@ def compile_as_the_readme_does(tmp_path_factory):
 @pytest.fixture(name="member")
 def members(compiled, recipe_server, start, tmp_path):
     """Starts the relay, with other times than its own if they are given."""
-    def member(times=None, action=None, server=recipe_server):
+    def member(times=None, action=None):
         program, hook = compiled, tmp_path / "hook.cjs"
         if times:
             text, count = re.subn(r"lease: '\w+', maxStall: '\w+'", times, compiled.read_text())
@@ -48,7 +46,7 @@ def members(compiled, recipe_server, start, tmp_path):
         if action is not None:
             hook.write_text(AT_FIRST_EVENT % action)
         return start("node", *["--require", hook] * (action is not None), program,
-                     environment={**server.variables(), "PGUSER": "relay"})
+                     environment={**recipe_server.variables(), "PGUSER": "relay"})
     return member
 
 
@@ -59,7 +57,7 @@ def produce(server, *events):
 
 def wait_for_balances(server, **expected):
     with server.connect() as db:
-        wait_until(lambda: not db.execute(WAITING).fetchone())
+        wait_until(lambda: not db.execute("TABLE outbox").fetchone())
         assert dict(db.execute("SELECT account, cents FROM balance")) == expected
 
 
@@ -72,28 +70,19 @@ def stop(member):
     assert member.process.wait(LONGEST) == 0
 
 
-def test_an_event_with_a_lower_id_that_commits_late_is_delivered(recipe_server, member):
-    server = recipe_server
-    readme = (RECIPE.parent / "README.md").read_text()
-    blockers, = re.findall(r"```sql\n(SELECT pid.*?)```", readme, re.S)
-    with (server.connect(user="producer", autocommit=False) as early,
-          server.connect(user="producer", autocommit=False) as late, server.connect() as db):
-        early.execute("SELECT pg_current_xact_id()")  # the older transaction gets the higher ID
+def test_an_event_with_a_lower_id_that_commits_late_delays_none(recipe_server, member):
+    with recipe_server.connect(user="producer", autocommit=False) as late:
         late.execute(ADD, ["ada", 2])
-        early.execute(ADD, ["ada", 1])
-        early.commit()
-        produce(server, ("ada", 4))  # which has to wait behind `late`
-        relay = member()
-        wait_until(lambda: db.execute("TABLE balance").fetchone())
-        assert db.execute(blockers).fetchone()[0] == late.info.backend_pid
-        late.commit()
-
-    wait_for_balances(server, ada=7)
+        produce(recipe_server, ("ada", 1))
+        relay = member(action=FREEZE)
+        relay.wait_until_stopped()
+    relay.thaw()  # Its delete now sees the late event too.
+    wait_for_balances(recipe_server, ada=3)
     stop(relay)
-    assert list(dict.fromkeys(published(relay))) == [1, 2, 4]
+    assert list(dict.fromkeys(published(relay))) == [1, 2]
 
 
-def test_a_frozen_member_cannot_apply_an_event_again_or_move_the_checkpoint(recipe_server, member):
+def test_a_frozen_member_cannot_apply_an_event_again(recipe_server, member):
     server = recipe_server
     produce(server, ("ada", 1))
     # It still trusts its lease when it resumes, so the database has to refuse it.
@@ -104,12 +93,10 @@ def test_a_frozen_member_cannot_apply_an_event_again_or_move_the_checkpoint(reci
     successor = member()
     wait_for_balances(server, ada=3)
     stop(successor)
-    checkpoints = server.sql("TABLE checkpoint ORDER BY shard")
 
     frozen.thaw()
     stop(frozen)  # which waits for the batch that it was frozen in
     assert 'lost key "1" of "relay": ZF003' in frozen.said()
-    assert server.sql("TABLE checkpoint ORDER BY shard") == checkpoints
     assert server.sql("SELECT cents FROM balance") == "3"
     assert (published(frozen), published(successor)[:2]) == ([1], [1, 2])
 
@@ -132,30 +119,3 @@ def test_a_shard_whose_broker_hangs_is_taken_again(recipe_server, member):
     relay = member("lease: '2s', maxStall: '2s'", HANG)
     wait_for_balances(recipe_server, ada=1)
     assert published(relay)[:2] == [1, 1]
-
-
-def test_no_event_is_skipped_after_a_restore_into_a_new_cluster(recipe_server, member, tmp_path):
-    old = recipe_server
-    old.sql("DO $$ BEGIN FOR i IN 1..20000 LOOP PERFORM pg_current_xact_id(); ROLLBACK;"
-            " END LOOP; END $$")
-    produce(old, ("ada", 1))
-    relay = member()
-    wait_for_balances(old, ada=1)
-    stop(relay)
-    produce(old, ("ada", 2))
-    old.output([old.bindir / "pg_dump", "-f", tmp_path / "dump.sql"], env=old.environment())
-
-    with type(old)() as new:
-        new.sql(f"DROP DATABASE {DATABASE}", database="postgres")
-        new.sql(f"CREATE DATABASE {DATABASE}", database="postgres")
-        new.sql("CREATE ROLE producer LOGIN; CREATE ROLE relay LOGIN")
-        new.output([new.bindir / "psql", "-Xq", "-v", "ON_ERROR_STOP=1", "-f",
-                    tmp_path / "dump.sql"], env=new.environment())
-        with new.connect(user=old.admin) as db:
-            db.execute("SELECT fence.fence_adopt()")
-            db.execute("SELECT fence.fence_lineage_accept()")
-            db.execute((RECIPE / "after_restore.sql").read_text())
-        produce(new, ("ada", 4))
-        relay = member(server=new)
-        wait_for_balances(new, ada=7)
-        stop(relay)

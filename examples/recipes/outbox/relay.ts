@@ -4,19 +4,15 @@ import pg from 'pg';
 
 const SHARDS = 16;
 
-/** node-postgres returns bigint and xid8 as strings. */
-interface OutboxEvent { id: string; tx: string; account: string; cents: number }
+/** node-postgres returns bigint as a string. */
+interface OutboxEvent { id: string; account: string; cents: number }
 
-// Every transaction below the snapshot's xmin has ended, so no event can still appear among these.
-const NEXT_EVENTS = `
-  SELECT id, tx, account, cents FROM outbox
-  WHERE shard = $1 AND (tx, id) > (SELECT tx, id FROM checkpoint WHERE shard = $1)
-    AND tx < pg_snapshot_xmin(pg_current_snapshot())
-  ORDER BY tx, id LIMIT 100`;
+const NEXT_EVENTS = 'SELECT id, account, cents FROM outbox WHERE shard = $1 ORDER BY id LIMIT 100';
 const APPLY = `
   INSERT INTO balance(account, shard, cents) VALUES ($1, $2, $3)
   ON CONFLICT (account) DO UPDATE SET cents = balance.cents + excluded.cents`;
-const ADVANCE = 'UPDATE checkpoint SET tx = $2, id = $3 WHERE shard = $1';
+// It names each ID, because an event with a lower one may have committed since the read.
+const DELETE = 'DELETE FROM outbox WHERE shard = $1 AND id = ANY ($2)';
 
 // For polling: an idle shard then uses no transaction ID, as shard.transaction() would.
 const pool = new pg.Pool({ max: 2 }).on('error', console.error);
@@ -32,23 +28,22 @@ function publish({ id, account, cents }: OutboxEvent): Promise<void> {
 async function relay(shard: Shard<pg.Client>): Promise<void> {
   while (!shard.stopping.aborted) {
     const { rows: events } = await pool.query<OutboxEvent>(NEXT_EVENTS, [shard.number]);
-    const last = events.at(-1);
-    if (!last) {
+    if (events.length === 0) {
       await shard.waitForStop('500ms');
       continue;
     }
-    // At least once. No transaction is open, so a slow broker delays no other shard.
+    // At least once. No transaction is open, so a slow broker does not hold back VACUUM.
     for (const event of events) {
       shard.signal.throwIfAborted();
       await publish(event);
       shard.progress();
     }
-    // Exactly once: the sums commit with the checkpoint, and only while the shard is owned.
+    // Exactly once: the sums commit with the delete, and only while the shard is owned.
     await shard.transaction(async (db) => {
       for (const { account, cents } of events) {
         await db.query(APPLY, [account, shard.number, cents]);
       }
-      await db.query(ADVANCE, [shard.number, last.tx, last.id]);
+      await db.query(DELETE, [shard.number, events.map(({ id }) => id)]);
     });
   }
 }
