@@ -17,10 +17,10 @@ AVOIDED = re.compile(r"\b(anew|mends?|dooms|bare calls?|lapse[sd]?|under way|hol
 # client/go/test_go.py, test_readme.py, test_tutorial.py, test_testing_guide.py,
 # packages/test_container.py, test_schema_tools.py, test_sql_migrators.py, test_supabase.py,
 # test_troubleshooting.py, test_several_hosts.py, test_django_guide.py, test_fastapi_guide.py,
-# test_node_frameworks.py, test_spring_guide.py.
+# test_node_frameworks.py, test_spring_guide.py, test_examples_feed.py.
 RUN_ELSEWHERE = {"cpp.md": {"cpp", "console"}, "cli.md": {"console"}, "go.md": {"go"},
                  "tutorial.md": {"python"}, "testing.md": {"js", "python", "yaml"},
-                 "stalls.md": {"python"},
+                 "stalls.md": {"python"}, "oplog.md": {"pgsql"},
                  "schema-tools.md": {"python", "ruby", "yaml"}, "supabase.md": {"pgsql"},
                  "troubleshooting.md": {"pgsql"}, "failover.md": {"go"},
                  "monitoring.md": {"pgsql"},  # through client/monitored.py
