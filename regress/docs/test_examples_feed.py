@@ -203,6 +203,7 @@ def test_the_guides_statements_resend_and_trim(recipe_server):
         for _ in range(2):
             shop.execute(f"EXECUTE append('orders', 'a', {owner['epoch']}, '{owner['writer']}',"
                          f" '{{2}}', ARRAY['{event}'::bytea], 1)")
+        assert db.execute(trim).fetchone() == (0,)
         assert catch_up(db) == {"a": "created sent"}
         assert db.execute(trim).fetchone() == (1,)
         add(recipe_server, "b created")

@@ -53,12 +53,13 @@ class Store:
 
     def add(self, order: str, name: str) -> bool:
         """Adds the event unless the order has it, so a try of unknown outcome can be repeated."""
-        event = json.dumps({"order": order, "name": name}).encode()
         with self.transaction():
             owner = self.lock("orders", order)
-            if (event,) in self.run("SELECT payload FROM fence.oplog_read('orders', %(key)s, 0,"
-                                    " NULL, %(idx)s)", **owner).fetchall():
+            log = self.run("SELECT payload FROM fence.oplog_read('orders', %(key)s, 0, NULL,"
+                           " %(idx)s)", **owner).fetchall()
+            if name in [json.loads(payload)["name"] for payload, in log]:
                 return False
+            event = json.dumps({"order": order, "idx": owner["idx"], "name": name}).encode()
             if self.is_sqlite:
                 self.run(APPEND_ON_SQLITE, event=event, **owner)
                 self.run(APPEND_ON_SQLITE, event=event, **self.lock("feeds", "orders"))

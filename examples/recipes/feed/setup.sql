@@ -1,8 +1,9 @@
 -- An event that the feed cannot take would block it for ever, so its writer is refused instead.
 -- array_send gives the size without compression. A call of advance_feed moves at most 100 batches.
-CREATE DOMAIN event_batch AS bytea[] CHECK (
-  cardinality(VALUE) <= 1000 AND array_position(VALUE, NULL) IS NULL
-  AND octet_length(array_send(VALUE)) <= 1000000);
+CREATE DOMAIN event_batch AS bytea[]
+  CONSTRAINT at_most_1000_events CHECK (cardinality(VALUE) <= 1000)
+  CONSTRAINT at_most_1_mb CHECK (octet_length(array_send(VALUE)) <= 1000000)
+  CONSTRAINT no_null_event CHECK (array_position(VALUE, NULL) IS NULL);
 
 -- The events that are not in the feed yet. A truncation by VACUUM would lock out the writers.
 CREATE TABLE unsent(
@@ -12,7 +13,8 @@ CREATE TABLE unsent(
 -- Moves the oldest committed events to the feed, and returns their number. Call it in autocommit.
 -- The table consists mostly of deleted rows, which only a plain index scan learns to skip.
 CREATE FUNCTION advance_feed() RETURNS bigint LANGUAGE plpgsql
-SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $$
+SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+SET client_min_messages = warning AS $$
 DECLARE
   feed record;
   events bytea[];
@@ -49,9 +51,11 @@ SELECT fence.fence_grant_writer('shop', 'orders');
 
 CREATE ROLE projector LOGIN;
 GRANT SELECT, DELETE ON unsent TO projector;
-GRANT SELECT, INSERT, UPDATE ON summary, summary_cursor TO projector;
+GRANT SELECT, INSERT, UPDATE, DELETE ON summary, summary_cursor TO projector;
 SELECT fence.fence_grant_writer('projector', 'feeds');
 SELECT fence.fence_grant_writer('projector', 'projections');
 
 ALTER ROLE shop SET idle_in_transaction_session_timeout = '1min';
+ALTER ROLE shop SET statement_timeout = '2min';
 ALTER ROLE projector SET idle_in_transaction_session_timeout = '1min';
+ALTER ROLE projector SET statement_timeout = '2min';
