@@ -56,7 +56,8 @@ const std::vector<Command> commands = {
      "Prints the last --limit entries, one per line: idx, epoch and payload. "
      "With --json, each line is an object in which payload_hex holds the bytes and payload is null "
      "unless they are valid UTF-8. With --follow, an entry that is stored later below the last "
-     "printed idx is not shown."},
+     "printed idx is not shown. It warns on standard error if the log is trimmed past that idx, "
+     "deleted or set back, and prints no entry twice."},
     {"verify", "[NAMESPACE] [KEY]", "", verify, "check stored data for corruption",
      "Makes no changes. Exits with status 1 if any finding has a severity above info."},
     {"doctor", "", "", doctor, "find unsafe configuration and suggest repairs",

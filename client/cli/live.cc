@@ -7,6 +7,8 @@
 #include <thread>
 
 #include "client/cli/views.h"
+#include "client/src/access.h"
+#include "client/src/oplog/entries.h"
 #include "fence/log.h"
 
 namespace fence::cli {
@@ -24,6 +26,82 @@ std::string line_of(const Entry& entry, const Arguments& arguments) {
   }
   return std::to_string(entry.idx) + "\t" + (entry.epoch ? std::to_string(*entry.epoch) : "-") +
          "\t" + printable(entry.payload);
+}
+
+void write_entry(const Entry& entry, const Arguments& arguments) {
+  write(line_of(entry, arguments));
+  write("\n");
+}
+
+constexpr int64_t absent = -2;
+
+// Returns -1 for NULL, and `absent` if the key has no such row. Retries as a log's reads do.
+int64_t read_number(Pool& pool, const std::string& column, const char* view, const Values& values,
+                    const char* condition = "") {
+  const std::string sql = "SELECT coalesce(" + column + ", -1) FROM " + pool.qualified(view) +
+                          " WHERE namespace = $1 AND key = $2" + condition;
+  const Result found = pool.insist(pool.on_primary({sql, values}), Effect::none);
+  return found.rows.empty() ? absent : found.value().integer();
+}
+
+// Prints the entries after the idx `cursor` as they arrive. The anchor is the entry that was read
+// last, or the first to be read. While it keeps its epoch, the log is the same and was not trimmed
+// past it.
+void follow(const Database& database, const Arguments& arguments, Duration pause, int64_t cursor,
+            int64_t anchor) {
+  Pool& pool = *Access::pool(database);
+  const std::string& ns = arguments.operands()[0];
+  const std::string& key = arguments.operands()[1];
+  const auto stored_epoch = [&] {
+    return read_number(pool, "epoch", "oplog_entries", {ns, key, anchor}, " AND idx = $3");
+  };
+  const auto warn_of_trim = [&](int64_t through) {
+    warn(arguments, "the log was trimmed; any entries from idx " + std::to_string(cursor + 1) +
+                        " to " + std::to_string(through) + " were missed");
+  };
+  int64_t anchor_epoch = stored_epoch();
+  int64_t highest_epoch = anchor_epoch;
+  // An entry that is above neither of these may have been printed before the log was replaced.
+  int64_t old_epoch = -1;
+  int64_t old_idx = -1;
+  while (cursor < INT64_MAX) {
+    // The checks come after this read, so that no page of a replaced log passes them.
+    const std::vector<Entry> page =
+        decode_entries(pool.insist(read_page(pool, ns, key, cursor + 1, INT64_MAX), Effect::none));
+    if (anchor_epoch == absent || stored_epoch() != anchor_epoch) {
+      anchor_epoch = absent;
+      // If the log is empty after `last` was read, the entries through `last` are gone.
+      const int64_t last =
+          std::max<int64_t>(-1, read_number(pool, "last_idx", "oplog_status", {ns, key}));
+      const std::vector<Entry> oldest = read_log(database, ns, key, 0, 1);
+      const int64_t gone = oldest.empty() ? last : oldest[0].idx - 1;
+      if (std::min(last, gone) < cursor) {
+        warn(arguments, "the log was deleted or set back at or before idx " +
+                            std::to_string(cursor) + "; continuing at a later epoch");
+        old_epoch = highest_epoch;
+        old_idx = std::max(old_idx, cursor);
+        cursor = gone;
+        continue;
+      }
+      // A log can begin at any idx, so a gap before its first entry shows no trim.
+      if (!page.empty() && cursor >= 0 && page[0].idx - 1 > cursor) {
+        warn_of_trim(page[0].idx - 1);
+      } else if (page.empty() && oldest.empty() && last > cursor) {
+        warn_of_trim(last);
+        cursor = last;
+      }
+    }
+    for (const Entry& entry : page) {
+      cursor = anchor = entry.idx;
+      anchor_epoch = entry.epoch.value_or(-1);
+      highest_epoch = std::max(highest_epoch, anchor_epoch);
+      if (anchor_epoch > old_epoch || entry.idx > old_idx) {
+        write_entry(entry, arguments);
+      }
+    }
+    flush();
+    std::this_thread::sleep_for(page.empty() ? pause : Duration(0));
+  }
 }
 
 // With the columns that tell most, and with one line for all empty tables.
@@ -130,21 +208,13 @@ Exit tail(const Arguments& arguments) {
               " AS newest",
           {ns, key, end, limit})
           .value();
-  int64_t shown = first.is_null() ? end : first.integer() - 1;
-  const bool follow = arguments.has("follow");
-  const int64_t through = follow ? INT64_MAX : end;
-  const auto show_entry = [&](const Entry& entry) {
-    write(line_of(entry, arguments));
-    write("\n");
-    shown = entry.idx;
-  };
-  while (shown < through) {
-    replay_log(database, ns, key, show_entry, shown + 1, through);
+  const int64_t cursor = first.is_null() ? end : first.integer() - 1;
+  if (arguments.has("follow")) {
+    follow(database, arguments, pause, cursor, first.is_null() ? end : first.integer());
+  } else if (cursor < end) {
+    const auto show_entry = [&](const Entry& entry) { write_entry(entry, arguments); };
+    replay_log(database, ns, key, show_entry, cursor + 1, end);
     flush();
-    if (!follow) {
-      break;
-    }
-    std::this_thread::sleep_for(pause);
   }
   return Exit::done;
 }

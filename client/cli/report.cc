@@ -211,6 +211,12 @@ void write(const std::string& text) {
 
 void flush() { require_written(std::fflush(stdout) == 0); }
 
+void warn(const Arguments& arguments, const std::string& text) {
+  const std::string line = arguments.has("json") ? json_line({"warning"}, {printable(text)})
+                                                 : "fence: " + printable(text);
+  std::fprintf(stderr, "%s\n", line.c_str());
+}
+
 void print(const std::string& text) {
   write(text);
   flush();

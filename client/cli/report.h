@@ -61,6 +61,8 @@ void render(const Report& report, const Arguments& arguments, const Sink& sink);
 void write(const std::string& text);
 void flush();
 void print(const std::string& text);
+// Prints one line on standard error, which with --json is an object.
+void warn(const Arguments& arguments, const std::string& text);
 
 // Prints it, which ends a command.
 inline Exit show(const Report& report, const Arguments& arguments) {

@@ -25,12 +25,6 @@ namespace {
 // The fingerprints of the writers of all runs that this process is inside.
 constexpr const char* outer_runs = "FENCE_RUNS";
 
-void warn(const Arguments& arguments, const std::string& text) {
-  const std::string line = arguments.has("json") ? json_line({"warning"}, {printable(text)})
-                                                 : "fence: " + printable(text);
-  std::fprintf(stderr, "%s\n", line.c_str());
-}
-
 void warn_of_outage(const Arguments& arguments, const OutageEvent& event) {
   if (!arguments.has("json")) {
     warn(arguments, event.message);
