@@ -4,7 +4,7 @@
 //
 // usage: load DSN CLIENTS FIRST_IDX. Prints the pids of the backends, then answers each line with
 // one of JSON. Tabs part the words:
-//   work KEYS PREFIX BATCH PAYLOAD_BYTES PIPELINED RECOVERY   begins another work
+//   work KEYS PREFIX BATCH PAYLOAD_BYTES RECOVERY             begins another work
 //   statement TEXT PARAMETER...                               adds to it
 //   run TIMES SECONDS PACE                                    each client does it
 //   sql TEXT                                                  each client sends this, once
@@ -126,8 +126,7 @@ Statement prepare(std::vector<Client>& clients, const Words& words) {
 void obey(const Words& words, std::vector<Client>& clients, Work& work) {
   const auto number = [&](int i) { return std::stoi(words.at(i)); };
   if (words[0] == "work") {
-    work = {number(1),      words.at(2), number(3), std::string(number(4), 'x'),
-            number(5) != 0, words.at(6), {}};
+    work = {number(1), words.at(2), number(3), std::string(number(4), 'x'), words.at(5), {}};
   } else if (words[0] == "statement") {
     work.statements.push_back(prepare(clients, words));
   } else if (words[0] == "run") {

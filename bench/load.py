@@ -49,7 +49,7 @@ class Load:
 
     def prepare(self, work):
         self.work = work
-        self.ask("work", work.keys, work.prefix, work.batch, PAYLOAD_BYTES, int(work.pipelined), work.recovery)
+        self.ask("work", work.keys, work.prefix, work.batch, PAYLOAD_BYTES, work.recovery)
         for text, kinds in map(parse, work.statements):
             self.ask("statement", text, *map(word_of, kinds))
 

@@ -89,7 +89,6 @@ struct Work {
   std::string prefix;
   int batch = 1;
   std::string payload;
-  bool pipelined = false;
   std::string recovery;
   std::vector<Statement> statements;
 };
@@ -140,13 +139,13 @@ class Client {
     number_ = work_.keys == 0 ? id_ : random_() % work_.keys;
     asked_ = Clock::now();
     sent_ = 0;
-    work_.pipelined ? send_all() : send_next();
+    send_next();
     return true;
   }
 
   // Takes the answer, waiting for it if need be. False: the work is at its end.
   bool go_on(Outcome& outcome) {
-    if (!(work_.pipelined ? receive_all() : receive())) {
+    if (!receive()) {
       insist(!work_.recovery.empty());
       recover();
       return false;
@@ -284,21 +283,6 @@ class Client {
   void send_next() {
     const Statement& statement = work_.statements[sent_++];
     statement.is_copy ? copy(statement) : send(statement);
-  }
-
-  void send_all() {
-    insist(PQenterPipelineMode(connection_) == 1);
-    while (sent_ < work_.statements.size()) {
-      send_next();
-    }
-    insist(PQpipelineSync(connection_) == 1);
-  }
-
-  bool receive_all() {
-    for (size_t i = 0; i < work_.statements.size(); ++i) {
-      insist(receive());
-    }
-    return take(PQgetResult(connection_)) && PQexitPipelineMode(connection_) == 1;
   }
 
   PGconn* connection_;

@@ -23,9 +23,8 @@ from work import PAYLOAD_BYTES  # noqa: E402
 
 # Each has run(server, scale, report).
 BULK = ("bulk_sql", "bulk_extension", "bulk_sqlite", "bulk_mixed")
-OTHERS = ("reads", "traces", "instructions", "claims", "protect", "acquire", "quorum", "sql_edition",
-          "history", *BULK, "blocks", "services", "leases", "layout", "growth", "scaling", "buffers", "clients",
-          "trips", "cycles", "idle", "fleets", "recovery", "status", "shortcuts", "pinned", "feed")
+OTHERS = ("reads", "traces", "claims", "protect", "acquire", "quorum", "sql_edition", *BULK, "layout", "growth",
+          "scaling", "buffers", "clients", "trips", "cycles", "idle", "fleets", "recovery", "shortcuts", "pinned", "feed")
 PARTS = {name: importlib.import_module(f"parts.{name}") for name in targets.PARTS + OTHERS}
 
 # Neither a checkpoint nor a vacuum is to fall into the round of one variant.

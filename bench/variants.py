@@ -44,10 +44,6 @@ def in_block(count):
             for name, work in PAIR.items()}
 
 
-def pipelined(count):
-    return {name: Work(work.statements * count, entries=count, pipelined=True) for name, work in PAIR.items()}
-
-
 def batches(size):
     """What the rows have in common is sent once, except by COPY, which cannot."""
     rows = ", ".join(f"({ROW})".replace("idx", f"idx_{i}").replace("payload", f"payload_{i}") for i in range(size))

@@ -27,7 +27,6 @@ class Work:
     batch: int = 1           # elements of an array, rows of a COPY
     keys: int = OWN          # one of so many, by chance; OWN: each client has its own
     prefix: str = PREFIX
-    pipelined: bool = False  # sent at once, with one Sync
     recovery: str = ""       # a query for after an error; without one an error ends the benchmark
     slow: bool = False       # its rounds end by time, so that its table stays emptier
 
