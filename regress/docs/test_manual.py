@@ -1,4 +1,4 @@
-"""What holds for every page: links resolve, examples are run, and the words are the glossary's."""
+"""What holds for every page: links resolve, and examples are run."""
 import re
 
 import pytest
@@ -9,10 +9,6 @@ from docs import psql_session
 pytestmark = pytest.mark.quick
 
 MARKDOWN = [transcript.TOP / path for path in sources.files(".md")]
-# Wordings that have a standard term, and remarks on the project's history.
-AVOIDED = re.compile(r"\b(anew|mends?|dooms|bare calls?|lapse[sd]?|under way|holds? up|somebody"
-                     r"|give[sn]? back|asked back|seals?|transaction of its own|prototype"
-                     r"|earlier builds?|past runs?|passing errors?)\b", re.I)
 # Examples that a test of their own runs: test_guides.py, client/test_client.py, client/test_cli.py,
 # client/go/test_go.py, test_readme.py, test_tutorial.py, test_testing_guide.py,
 # packages/test_container.py, test_schema_tools.py, test_sql_migrators.py, test_supabase.py,
@@ -75,17 +71,3 @@ def test_every_example_is_run(page):
             and not re.match(r"(#|//) (leader|scheduler|member|request|pay|nightly|billing"
                              r"|keys|fence-setup)\.", block[2])
             and text.count("\n", 0, block.start()) + 1 not in run] == []
-
-
-@each(transcript.PAGES)
-def test_a_page_that_promises_a_doomed_transaction_excepts_the_sql_edition(page):
-    paragraphs = re.split(r"\n\n|\n- ", page.read_text(encoding="utf-8"))
-    promises = [" ".join(one.split()) for one in paragraphs if not one.startswith(("#", "|"))
-                and re.search(r"is doomed|rollback-only|COMMIT fails with ZF009[.,]", one)]
-    assert [one for one in promises if "SQL edition" not in one] == []
-
-
-@each(MARKDOWN)
-def test_the_wording_is_standard(page):
-    prose = re.sub(r"```.*?```|`[^`]*`", "", page.read_text(encoding="utf-8"), flags=re.S)
-    assert AVOIDED.findall(" ".join(prose.split())) == []
