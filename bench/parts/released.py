@@ -83,6 +83,7 @@ LOCKS = {
     "delegation": ("record lock and release vs a lock table", locks.PAIRS["table"],
                    locks.PAIRS["fence"]),
     "acquire": ("acquire and release vs a lease table", locks.PAIRS["table"], CASES["acquire"][1]),
+    "claim": ("oplog_metadata_upsert vs one UPDATE", Work(TURN[1:2]), CASES["claim"][1]),
     "renew_many": ("renewing 1,000 keys vs one UPDATE",
                    *(Work([" ".join(text.split()) % LISTED])
                      for text in campaigns.BATCHES.values())),
