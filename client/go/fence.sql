@@ -6233,6 +6233,15 @@ END $$;
 -- holds that stamp. All settings here are local to the transaction, and ROLLBACK TO restores them.
 -- A session gains nothing by setting one, because the answers come from Fence's tables.
 --
+-- The settings, after the prefix fence_internal:
+--
+--   keys        the stamp of the lists of asserted keys
+--   exemptions  the stamps of the tables' exemptions
+--   listed      how many listed keys the transaction has yet to pay for
+--   unasserted  whether the last list was empty, in which case the clause reads the exemptions
+--   overrides   whether the transaction has called fence_override
+--   warned      the tables in mode warn for which the transaction has reported a write
+--
 -- The functions of this file that a clause calls run as the writer and set no search_path, which
 -- would cost more than their work. They qualify every name, and leave operators to functions with a
 -- parsed body.
