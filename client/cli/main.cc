@@ -1,10 +1,11 @@
 // The command `fence`: docs/reference/cli.md.
 #include <clocale>
 #include <cstdio>
+#include <set>
 
 #include "client/cli/report.h"
 #include "client/src/edition.h"
-#include "client/src/failure.h"
+#include "client/src/grant.h"
 
 namespace fence::cli {
 
@@ -36,10 +37,7 @@ std::string hint_for(const std::string& state) {
       "make the file and its directory writable; in WAL mode, SQLite needs this even to read";
   static const std::map<std::string, std::string> hints = {
       {"3F000", how_to_install},
-      {"42501",
-       "grant access with fence.fence_grant_reader(role, namespace) to inspect keys or "
-       "fence.fence_grant_writer(role, namespace) to claim them; run verify, doctor, sweep and "
-       "adopt as an administrator"},
+      {"42501", "run verify, doctor, sweep and adopt as an administrator"},
       {"42883", "if the extension is out of date, run ALTER EXTENSION fence UPDATE"},
       {"5", "run `fence holders` to find the process that holds the write lock"},
       {"8", unwritable},
@@ -48,13 +46,31 @@ std::string hint_for(const std::string& state) {
   return hints.count(state) == 0 ? "" : "; hint: " + hints.at(state);
 }
 
+// The error's message, with the grant that the command needs, or else with a hint for its state.
+std::string advised(const Error& error, const Arguments& arguments) {
+  const std::string& state = error.detail().state;
+  // At the login, the missing privilege is none of Fence's.
+  const bool has_advice = state == "42501" && (problem_of(error) != error.what() ||
+                                               error.kind() == ErrorKind::connection);
+  const std::string name = arguments.command() == nullptr ? "" : arguments.command()->name;
+  const std::set<std::string> administer = {"verify", "doctor", "sweep", "adopt", "install"};
+  const std::set<std::string> write = {"run", "claim", "drain", "evict", "depose", "sweep", "demo"};
+  Value role;
+  const auto ask = [&] { role = arguments.open_to_read().read(find_role).value(); };
+  if ((lacks_grant(error) || (state == "42501" && !has_advice && administer.count(name) == 0)) &&
+      run_reported(ask, nullptr)) {
+    const Value ns = arguments.operands().empty() ? Value() : arguments.operands()[0];
+    const std::string read = "as an administrator, run SELECT fence.fence_grant_reader(";
+    return problem_of(error) + "; hint: " +
+           (write.count(name) > 0 ? how_to_grant(role, ns) : read + literal(role) + ")");
+  }
+  return error.what() + (has_advice ? "" : hint_for(state));
+}
+
 Exit complain(const Error& error, const Arguments& arguments) {
   const Detail& detail = error.detail();
   const auto known = [](const std::string& text) { return text.empty() ? Value() : text; };
-  // At the login, the missing privilege is none of Fence's.
-  const bool has_advice = detail.state == "42501" && (problem_of(error) != error.what() ||
-                                                      error.kind() == ErrorKind::connection);
-  const std::string message = printable(error.what()) + (has_advice ? "" : hint_for(detail.state));
+  const std::string message = printable(advised(error, arguments));
   const std::string json = json_line({"error", "state", "message", "stored_epoch", "stored_writer"},
                                      {to_string(error.kind()), known(detail.state), message,
                                       detail.stored_epoch, known(detail.stored_writer)});

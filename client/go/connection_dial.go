@@ -232,6 +232,7 @@ type server struct {
 	distributed   bool   // Citus forwards only plain calls.
 	readCommitted bool   // transactions are at READ COMMITTED by default
 	host          string // its own address and port; empty on a Unix socket
+	role          string // Behind a pooler, it may differ from the login.
 }
 
 // askServer uses PostgreSQL's form, because only PostgreSQL would log the other one's failure.
@@ -239,8 +240,9 @@ func askServer(ctx context.Context, conn *sql.Conn) (found server, err error) {
 	var readOnly, isolation, address, port string
 	err = conn.QueryRowContext(ctx, found.onPrimary("SELECT current_setting('transaction_read_only'),"+
 		" current_setting('default_transaction_isolation'),"+
-		" concat(host(inet_server_addr())), concat(inet_server_port()), ("+isDistributed+")")).
-		Scan(&readOnly, &isolation, &address, &port, &found.distributed)
+		" concat(host(inet_server_addr())), concat(inet_server_port()), ("+isDistributed+"),"+
+		" current_user::text")).
+		Scan(&readOnly, &isolation, &address, &port, &found.distributed, &found.role)
 	if err != nil && strings.Contains(err.Error(), `near "SHARE": syntax error`) {
 		return server{sqlite: true, readCommitted: true}, nil
 	} else if readOnly == "on" {

@@ -79,7 +79,7 @@ func (sh *Shard) open(outer context.Context, r request) (*Owner, error) {
 		}
 		transient := errors.Is(err, ErrContended) || isTransient(err) && !isBroken(err)
 		if pause = connectPause(pause); !transient || began.elapsed() > s.deadline {
-			return nil, sh.explained(outer, withGrantAdvice(err, r.namespace))
+			return nil, sh.explained(outer, s.withGrantAdvice(err, r.namespace))
 		} else if !sleep(ctx, pause) {
 			return nil, sh.explained(outer, ctx.Err())
 		}

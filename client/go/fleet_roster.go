@@ -102,7 +102,7 @@ func (p space) read(ctx context.Context, condition string, values ...any) (roste
 				" the number, stop every member", quoted(p.namespace), parts[1], size)}
 		}
 	}
-	return found, withGrantAdvice(err, p.namespace)
+	return found, s.withGrantAdvice(err, p.namespace)
 }
 
 // rank returns the member's place, counted from 0, or -1.

@@ -300,13 +300,13 @@ func (s *Session) poll(ctx context.Context, r request, writer string,
 	} else {
 		found, err = s.pollKey(ctx, r, writer)
 	}
-	return found, withGrantAdvice(err, r.namespace)
+	return found, s.withGrantAdvice(err, r.namespace)
 }
 
-func withGrantAdvice(err error, namespace string) error {
+func (s *Session) withGrantAdvice(err error, namespace string) error {
 	if stateIn(err) == "42501" && !isBroken(err) {
 		advice := failure(ErrSetup, "%v; as an administrator, run SELECT"+
-			" fence.fence_grant_writer(role, '%s')", err, strings.ReplaceAll(namespace, "'", "''"))
+			" fence.fence_grant_writer(%s, %s)", err, literal(s.role), literal(namespace))
 		return &joined{advice, err, advice.Error()}
 	}
 	return err

@@ -24,6 +24,15 @@ var inQuotes = strings.NewReplacer(`"`, `\"`, `\`, `\\`)
 
 func quoted(text string) string { return `"` + escaped(inQuotes.Replace(text)) + `"` }
 
+// literal returns a string of SQL. Only the form with E understands escapes.
+func literal(name string) string {
+	text := "'" + escaped(strings.NewReplacer(`'`, `''`, `\`, `\\`).Replace(name)) + "'"
+	if strings.Contains(text, `\`) {
+		return "E" + text
+	}
+	return text
+}
+
 // EventLogger receives a session's log events. A *slog.Logger is one. The fields are names and
 // values in turn. They always have "event" and "label"; docs/operations/monitoring.md lists the
 // rest. The methods must be safe for concurrent use and return soon, because renewals wait for

@@ -2,6 +2,7 @@
 
 #include "client/src/edition.h"
 #include "client/src/failure.h"
+#include "client/src/grant.h"
 #include "client/src/json.h"
 #include "client/src/pool.h"
 
@@ -64,9 +65,8 @@ void require_ability(Pool* pool, const Terms& terms) {
     if (error.detail().state == "3F000") {
       reason = std::string("Fence is not installed; hint: ") + how_to_install;
     } else if (error.detail().state == "42501") {
-      reason =
-          "permission denied for this role; hint: ask an administrator to call "
-          "fence.fence_grant_writer(role, namespace)";
+      const Value role = pool->run_all({{find_role, {}}}, Effect::none, terms)[0].value();
+      reason = "permission denied for this role; hint: " + how_to_grant(role, {});
     } else {
       throw;
     }

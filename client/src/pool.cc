@@ -1,10 +1,12 @@
 #include "client/src/pool.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "client/src/access.h"
 #include "client/src/attempts.h"
 #include "client/src/ending.h"
+#include "client/src/grant.h"
 #include "client/src/loan.h"
 
 namespace fence {
@@ -33,6 +35,15 @@ std::string placeholders(size_t count) {
 bool objects_to_isolation(const Error& error) {
   return error.code() == Code::configuration &&
          std::string_view(error.what()).find("REPEATABLE READ") != std::string_view::npos;
+}
+
+// The first value of another statement can be a secret.
+bool begins_with_namespace(const Statement& statement) {
+  const auto calls = {"fence_campaign($1,", "fence_once($1,", "fence_acquire($1,",
+                      "oplog_metadata_upsert($1,", "delegation_grant($1,"};
+  return std::any_of(calls.begin(), calls.end(), [&](const char* call) {
+    return statement.sql.find(call) != std::string::npos;
+  });
 }
 
 }  // namespace
@@ -193,7 +204,7 @@ std::vector<Result> Pool::run_all(const std::vector<Statement>& statements, Effe
 }
 
 std::vector<Result> Pool::run_all(const std::vector<Statement>& statements, Effect effect,
-                                  const Terms& terms) {
+                                  const Terms& terms) try {
   const bool is_own_change = effect == Effect::commits && statements.at(0).is_call;
   if (!is_own_change || !states_isolation_) {
     try {
@@ -216,6 +227,15 @@ std::vector<Result> Pool::run_all(const std::vector<Statement>& statements, Effe
   block.push_back({"COMMIT", {}});
   const std::vector<Result> results = Loan(this, terms).run(block, effect);
   return {results.begin() + 1, results.end() - 1};
+} catch (const ProgrammingError& error) {
+  Value role;
+  const auto ask = [&] { role = run_all({{find_role, {}}}, Effect::none, terms)[0].value(); };
+  if (is_open_ && lacks_grant(error) && begins_with_namespace(statements[0]) &&
+      run_reported(ask, nullptr)) {
+    const std::string hint = how_to_grant(role, statements[0].values.at(0));
+    Error(error.kind(), problem_of(error) + "; hint: " + hint, error.detail()).raise();
+  }
+  throw;
 }
 
 Result Pool::run(Statement statement, Effect effect, std::optional<Duration> timeout) {

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 import variant
-from client.command import FENCE, answer, fence, on_terminal
+from client.command import FENCE, answer, fence, fence_run, on_terminal
 from databases import one
 from log_file import new_writer
 from pgserver import url_of
@@ -232,10 +232,11 @@ def test_top_fits_a_small_terminal(owned):
 
 @ON_POSTGRESQL
 def test_missing_right_is_named(owned, url):
-    owned.rows("CREATE ROLE cli_stranger LOGIN")
-    assert "fence_grant_reader" in fence(f"status --url {url}&user=cli_stranger", status=2)
-    owned.rows("SELECT fence_grant_writer('cli_stranger', 'other')")
-    assert "permission denied" in fence(f"tail n k --url {url}&user=cli_stranger", status=2)
+    owned.rows("""CREATE ROLE "cli'stranger" LOGIN""")
+    for line in r"""run "a'\b" k -- true""", "claim 'c\nd' k 1", "run e k -- true", "tail n k":
+        line = f"--url {url}&user=cli%27stranger {line}"
+        owned.connection.execute(re.search("run (SELECT .*)", fence(line, status=2))[1])
+        fence_run(line)
 
 
 @ON_POSTGRESQL

@@ -169,7 +169,7 @@ class Connection {
     }
     [this.old, this.hasOnce] = [!isTrue(row[0]), isTrue(row[1])];
     this.#readCommitted = this.sqlite || row[2] === 'read committed';
-    [this.distributed, this.extension] = [isTrue(row[3]), isTrue(row[4])];
+    [this.distributed, this.extension, this.dialer.role] = [isTrue(row[3]), isTrue(row[4]), row[5]];
     this.#probed = true;
   }
 

@@ -12,6 +12,8 @@ class Dialer {
   host = '';
   /** When an open connection last broke. */
   brokeAt = -Infinity;
+  /** As PostgreSQL names it, because a pooler may log in as another role. */
+  role = '';
   #refusalLimit;
   /** Since when every login has been refused. */
   #refusedAt = Infinity;

@@ -15,6 +15,12 @@ const types = { getTypeParser: () => String };
 const queryOf = ({ pg: text, secret }, values) =>
   ({ text, values: withSecret(values, secret), types, rowMode: 'array' });
 
+/** A string of SQL. Only the form with E understands escapes. @param {unknown} name */
+function literal(name) {
+  const text = quoted(`${name}`).slice(1, -1).replaceAll("'", "''");
+  return `${text.includes('\\') ? 'E' : ''}'${text}'`;
+}
+
 const CANNOT_EVICT = '01Z01';
 const INSTALL = 'install the server package postgresql-MAJOR-fence';
 /** @type {Record<string, string>} */
@@ -211,7 +217,8 @@ class Postgresql {
     if (broke) return lost(error);
     const advice = FIRST_CALLS.includes(sql) && (error.code !== '42501' ? SETUP[error.code]
       : `this role may not write the namespace ${quoted(`${values[0]}`)}; as an administrator, run`
-        + ' SELECT fence.fence_grant_writer(role, namespace)');
+        + ` SELECT fence.fence_grant_writer(${literal(this.#connection.dialer.role)},`
+        + ` ${literal(values[0])})`);
     if (advice) return standingFor(new SetupError(advice), error.code);
     delete error.where;  // it can quote the parameters
     return refusalIn(error) ?? error;

@@ -70,7 +70,8 @@ const ifWritable = (name, count) => each(`SELECT fence.${call(name, count)}::tex
 const SQL = {
   // Campaigns came with fence_depose, and on SQLite with format 6.
   probe: read(`SELECT ${has('fence_depose')}, ${has('fence_once')},`
-    + ` pg_catalog.current_setting('transaction_isolation'), ${DISTRIBUTED}, ${EXTENSION}`,
+    + ` pg_catalog.current_setting('transaction_isolation'), ${DISTRIBUTED}, ${EXTENSION},`
+    + ' current_user::text',
   "SELECT json_extract(fence_capabilities(), '$.format') + 0 >= 6,"
     + " EXISTS (SELECT 1 FROM pragma_function_list WHERE name = 'fence_once')"),
   ping: read('SELECT 1'),

@@ -214,7 +214,7 @@ test("a fleet's missing grant names the namespace", { skip: !OLD_DATABASE }, asy
   await ask('CREATE ROLE narrow LOGIN');
   await ask("SELECT fence.fence_grant_writer('narrow', 'granted')");
   const mine = session(t, { lease: 4000 }, () => new Client({ user: 'narrow' }));
-  const missing = { name: 'SetupError', message: /"other".*fence_grant_writer\(role, namespace\)/ };
+  const missing = { name: 'SetupError', message: /"other".*grant_writer\('narrow', 'other'\)/ };
   await assert.rejects(mine.join('other', 1).then((fleet) => fleet.wait()), missing);
   const fleet = await mine.join('granted', 1);
   await until(() => fleet.shards.length > 0);

@@ -113,7 +113,7 @@ async def test_a_missing_grant_names_its_namespace(place, database):
     with fencedb.Session(lambda: psycopg.connect(place[1], user="fleet_member")) as session:
         with pytest.raises(fencedb.SetupError, match="'other'.*fence_grant_writer"):
             session.join("other", 1).wait()
-        with pytest.raises(fencedb.SetupError, match="'actors'.*fence_grant_writer"):
+        with pytest.raises(fencedb.SetupError, match=r"writer\('fleet_member', 'actors'\)"):
             shard_of(await alone(session), "k").open("actors", "k")
 
 

@@ -1,10 +1,12 @@
 """Many keys in one process."""
+import re
 import time
 
 import pytest
 from client.scenes.scene_stage import (ENGINES, EVERYWHERE, ON_POSTGRESQL, STEADY, holds_for,
                                        minimal, plays, stage_on)
 from program import wait_until
+from templates import unique
 from timing_vectors import BATCH
 
 
@@ -108,3 +110,22 @@ def test_ten_thousand_keys_for_five_minutes(stage):
         assert stage.has_two_connections()
         time.sleep(5)
     assert a.losses() == ["k7"]
+
+
+@ON_POSTGRESQL
+@minimal
+def test_the_advice_to_grant_can_be_pasted(stage):
+    """The login is not the role, as behind a pooler."""
+    login, database = unique("login"), stage.address["dbname"]
+    role = f"{login}'s \\ ü\x1b"
+    stage.place.server.sql(f'CREATE ROLE "{role}"; CREATE ROLE {login} LOGIN IN ROLE "{role}";'
+                           f' ALTER ROLE {login} SET role = "{role}"', database)
+    for key in "without-any-grant", "with-another-grant":
+        a = stage.actor(late=True, user=login)
+        assert wait_until(a.send(f"acquire {key} 0").reply)[0] == "error"
+        advice = re.findall(r"run (SELECT .*?'\))", a.said())[-1]
+        assert "\x1b" not in a.said() and ("'scene'" in advice or key == "without-any-grant")
+        stage.database.connection.execute(advice)
+        assert a.ask(f"acquire {key} 0") == "1"
+        a.close()
+        stage.one("SELECT fence_revoke_writer(?), fence_grant_writer(?, 'other')", role, role)

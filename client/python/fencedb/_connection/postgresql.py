@@ -22,15 +22,28 @@ MISSING = ("Fence is not in this database, '{}'; check that name, and run your m
            " or, on a managed server, execute the SQL that fencedb.sql_edition() returns")
 TOO_OLD = (f"this database does not have Fence 0.2 or later; {INSTALL}, then run"
            " ALTER EXTENSION fence UPDATE (or CREATE EXTENSION fence)")
-SETUP = {"58P01": f"the server cannot find Fence's library; {INSTALL}",
-         "42501": "this role may not write the namespace{}; as an administrator, run"
-                  " SELECT fence.fence_grant_writer(role, namespace)"}
+NO_LIBRARY = f"the server cannot find Fence's library; {INSTALL}"
+GRANT = "as an administrator, run SELECT fence.fence_grant_writer"
+NO_GRANT = (f"this role may not write the namespace; {GRANT}({{}}) for all namespaces, or add one"
+            " as the second argument (42501: permission denied for schema fence)")
 READ_ONLY = "the connection is read-only; connect to the primary, without a read-only default"
 IDLE, ACTIVE, INTRANS, INERROR, BROKEN = range(5)  # libpq's transaction status
 BOOL, BYTEA, INT8, JSONB = 16, 17, 20, 3802
 FATAL_ERROR, PIPELINE_SYNC = 7, 10  # libpq's result status
 CANNOT_EVICT = "01Z01"
 Statement = tuple[sql.Sql, Sequence[object]]
+
+
+def literal(name: str) -> str:
+    """A string of SQL. Only the form with E understands the escapes of control characters."""
+    text = escape(name.replace("\\", "\\\\").replace("'", "''"))
+    return f"E'{text}'" if "\\" in text else f"'{text}'"
+
+
+def setup_error(state: str, message: str) -> SetupError:
+    error = SetupError(escape(message))
+    error._code = state
+    return error
 
 
 async def discard(runtime: Runtime, db: Any) -> None:
@@ -48,6 +61,7 @@ class PostgresConnection(Connection):
         self.sock: socket.socket | None = None
         self.unconfirmed = False
         self.read_committed = True
+        self.role = ""  # as the server names it, because a pooler may log in as another
 
     async def attach(self, db: Any, limit: float) -> None:
         self.db, self.read_committed = db, True
@@ -68,8 +82,10 @@ class PostgresConnection(Connection):
             db.autocommit = True
         db.prepare_threshold = None  # a pooler may lack prepared statements
         db.add_notice_handler(self.take_notice)
-        (self.read_committed, read_only, missing, too_old, self.has_line,
-         self.has_once, self.has_tries), = await self.run(sql.GREET, (), limit)
+        (self.read_committed, read_only, missing, too_old, self.has_line, self.has_once,
+         self.has_tries, self.role, denied), = await self.run(sql.GREET, (), limit)
+        if denied:
+            raise setup_error("42501", NO_GRANT.format(literal(self.role)))
         if missing or too_old:
             raise SetupError(MISSING.format(escape(db.info.dbname)) if missing else TOO_OLD)
         if read_only:
@@ -128,13 +144,15 @@ class PostgresConnection(Connection):
             return connection_lost(error)
         if state == "25006":
             return ReadOnly(READ_ONLY)
-        if state in SETUP and query in (sql.GREET, sql.CAMPAIGN, sql.TRY_ACQUIRE, sql.CLAIM,
-                                        sql.ONCE, sql.VALUE, sql.OWNERS, sql.MEMBERS, sql.LOCATE,
-                                        sql.OPEN, *sql.TRIES.values()):
-            advice = SETUP[state].format(f" '{values[0]}'" if values else "")
-            replaced = SetupError(escape(f"{advice} ({state}: {one_line(error)})"))
-            replaced._code = state
-            return replaced
+        if query in (sql.GREET, sql.CAMPAIGN, sql.TRY_ACQUIRE, sql.CLAIM, sql.ONCE, sql.VALUE,
+                     sql.OWNERS, sql.MEMBERS, sql.LOCATE, sql.OPEN, *sql.TRIES.values()):
+            cause = f"({state}: {one_line(error)})"
+            if state == "58P01":
+                return setup_error(state, f"{NO_LIBRARY} {cause}")
+            if state == "42501" and values:
+                namespace = literal(str(values[0]))
+                return setup_error(state, f"this role may not write the namespace {namespace};"
+                                          f" {GRANT}({literal(self.role)}, {namespace}) {cause}")
         return refusal_in(error) or error
 
     async def run_beside_application(self, query: sql.Sql, values: Sequence[object], limit: float,

@@ -94,12 +94,16 @@ TRIES = {poll: Sql("", f"SELECT answer FROM {poll.marked.removeprefix('SELECT ')
          for poll in (CAMPAIGN, ONCE)}
 IS_DISTRIBUTED = ("EXISTS (SELECT FROM pg_catalog.pg_class WHERE relname = 'distributed'"
                   " AND relnamespace = to_regnamespace('fence_internal'))")
+HAS_GRANT = "has_schema_privilege(to_regnamespace('fence'), 'USAGE')"
 GREET = Read("SELECT current_setting('transaction_isolation') = 'read committed',"
              " current_setting('transaction_read_only') = 'on', to_regnamespace('fence') IS NULL,"
-             " to_regprocedure('fence.try_fence_acquire(text, text, bigint, bigint)') IS NULL,"
-             " to_regprocedure('fence.fence_resign(text, text, text)') IS NOT NULL,"
+             f" CASE WHEN {HAS_GRANT} THEN"
+             " to_regprocedure('fence.try_fence_acquire(text, text, bigint, bigint)') IS NULL END,"
+             f" CASE WHEN {HAS_GRANT} THEN"
+             " to_regprocedure('fence.fence_resign(text, text, text)') IS NOT NULL END,"
              " EXISTS (SELECT FROM pg_catalog.pg_proc WHERE proname = 'fence_once'"
-             f" AND pronamespace = to_regnamespace('fence')), NOT {IS_DISTRIBUTED}")
+             f" AND pronamespace = to_regnamespace('fence')), NOT {IS_DISTRIBUTED},"
+             f" current_user::text, NOT {HAS_GRANT}")
 PING = Read("SELECT 1")
 DISTRIBUTED = Read(f"SELECT {IS_DISTRIBUTED}")
 BACKEND = Read("", "SELECT pg_backend_pid()::int8, txid_current()")

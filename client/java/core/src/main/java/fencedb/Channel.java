@@ -130,6 +130,14 @@ final class Channel {
         silentAt = isNew ? Clock.now() : silentAt;
         throw silence(deadline, e);
       }
+      if (usable && "42501".equals(Errors.state(e)) && arguments[0] instanceof String namespace) {
+        try { // Behind a pooler, the role may differ from the login.
+          Answer who = execute(open, "SELECT 'role', current_user::text", new Object[0]);
+          throw Errors.denied(e, String.valueOf(who.values().get("role")), namespace);
+        } catch (SQLException unanswerable) {
+          usable = false;
+        }
+      }
       throw Errors.translate(e);
     } finally {
       cancelTimer.run();

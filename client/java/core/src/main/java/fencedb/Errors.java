@@ -121,6 +121,14 @@ final class Errors {
     };
   }
 
+  static FenceException denied(Throwable error, String role, String namespace) {
+    return new FenceException(
+        "%s; as an administrator, run SELECT fence.fence_grant_writer(%s, %s)"
+            .formatted(describe(error), Text.literal(role), Text.literal(namespace)),
+        "42501",
+        error);
+  }
+
   /** Several calls can fail for one reason, and each needs an error with its own stack. */
   static FenceException copy(FenceException error) {
     String message = describe(error);

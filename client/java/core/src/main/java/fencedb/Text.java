@@ -23,6 +23,12 @@ final class Text {
     return '"' + escaped(text.replace("\\", "\\\\").replace("\"", "\\\"")) + '"';
   }
 
+  /** A string of SQL. Only the form with E understands escapes. */
+  static String literal(String name) {
+    String text = escaped(name.replace("\\", "\\\\").replace("'", "''"));
+    return (text.contains("\\") ? "E'" : "'") + text + "'";
+  }
+
   /** Reads a string from a flat JSON object. */
   static @Nullable String member(String json, String name) {
     Matcher found =
