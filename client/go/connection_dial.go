@@ -281,15 +281,17 @@ func (s *Session) inspect(found server) error {
 // findCalls finds out which release of Fence the database has. Each added one of these functions.
 func (s *Session) findCalls() error {
 	catalog := "(SELECT proname FROM pg_proc WHERE pronamespace = to_regnamespace('fence')) f(name)"
-	advice := "check the database's name; to add Fence, run CREATE EXTENSION fence," +
-		" or on a managed server the SQL of fencedb.SQLEdition()"
+	advice := "check the database's name; to add Fence, run CREATE EXTENSION fence or" +
+		" `fence install` as a superuser; on a managed server, run `fence install --edition sql`" +
+		" or the SQL of fencedb.SQLEdition()"
 	if s.sqlite {
 		catalog, advice = "pragma_function_list", "load its extension on every connection"
 	}
 	count, err := lookUp[int](s, fmt.Sprintf("SELECT count(DISTINCT name) FROM %s"+
 		" WHERE name IN ('fence_acquire', 'fence_campaign', 'fence_once')", catalog))
 	if err == nil && count == 0 {
-		return failure(ErrSetup, "this database does not have Fence 0.2 or later; %s", advice)
+		return failure(ErrSetup, "Fence is not installed in this database, or is older than 0.2; %s",
+			advice)
 	}
 	campaigns := count >= 2
 	if campaigns && s.sqlite { // the file may be older than the library

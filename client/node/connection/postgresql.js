@@ -22,12 +22,12 @@ function literal(name) {
 }
 
 const CANNOT_EVICT = '01Z01';
-const INSTALL = 'install the server package postgresql-MAJOR-fence';
+const INSTALL = "install the extension's current files on the server";
 /** @type {Record<string, string>} */
 const SETUP = {
-  '3F000': "Fence is not in this database; check the database's name. To add Fence,"
-    + ` ${INSTALL}, then run CREATE EXTENSION fence;`
-    + " or, on a managed server, execute the SQL that fencedb's sqlEdition() returns",
+  '3F000': "Fence is not installed in this database; check the database's name. To add Fence, run"
+    + ' CREATE EXTENSION fence or `fence install` as a superuser; on a managed server, run'
+    + " `fence install --edition sql` or the SQL that fencedb's sqlEdition() returns",
   42883: `this database does not have Fence 0.2 or later; ${INSTALL}, then run`
     + ' ALTER EXTENSION fence UPDATE (or CREATE EXTENSION fence)',
   '58P01': `the server cannot find Fence's library; ${INSTALL}`,

@@ -16,10 +16,11 @@ from .secret import Secret
 from .transient_errors import (connection_lost, ignoring_database_errors, is_disconnect, is_fatal,
                                one_line, refusal_in, sqlstate)
 
-INSTALL = "install the server package postgresql-MAJOR-fence"
-MISSING = ("Fence is not in this database, '{}'; check that name, and run your migrations."
-           f" To add Fence, {INSTALL}, then run CREATE EXTENSION fence;"
-           " or, on a managed server, execute the SQL that fencedb.sql_edition() returns")
+INSTALL = "install the extension's current files on the server"
+MISSING = ("Fence is not installed in this database, '{}'; check that name, and run your"
+           " migrations. To add Fence, run CREATE EXTENSION fence or `fence install` as a"
+           " superuser; on a managed server, run `fence install --edition sql` or the SQL that"
+           " fencedb.sql_edition() returns")
 TOO_OLD = (f"this database does not have Fence 0.2 or later; {INSTALL}, then run"
            " ALTER EXTENSION fence UPDATE (or CREATE EXTENSION fence)")
 NO_LIBRARY = f"the server cannot find Fence's library; {INSTALL}"

@@ -110,8 +110,9 @@ final class Errors {
       case "ZF016", "ZF017" -> new Contended(message, state, error);
       case "3F000", "42883" ->
           new FenceException(
-              "Fence is missing from this database, or is too old; use Fence.install or CREATE"
-                  + " EXTENSION fence: "
+              "Fence is not installed in this database, or is too old; check the database's name;"
+                  + " to add Fence, run CREATE EXTENSION fence or `fence install` as a superuser;"
+                  + " on a managed server, run `fence install --edition sql` or Fence.install: "
                   + message,
               state,
               error);
