@@ -30,7 +30,6 @@ type Error struct {
 	Detail  map[string]any // The JSON detail of that code
 	kind    error
 	message string
-	hint    string // the server's remedy
 }
 
 // Error returns the message, on one line.
@@ -92,14 +91,8 @@ func without(writer string, cause any) string {
 	return strings.ReplaceAll(text, writer, "(writer)")
 }
 
-// wordsOf is for an error that is only logged, so that nobody can look up its remedy.
-func wordsOf(err error) string {
-	words := strings.TrimPrefix(without("", err), "fencedb: ")
-	if refusal := (*Error)(nil); errors.As(err, &refusal) && refusal.hint != "" {
-		words += "; " + refusal.hint
-	}
-	return words
-}
+// wordsOf is for an error inside a message of the log, which has the prefix already.
+func wordsOf(err error) string { return strings.TrimPrefix(without("", err), "fencedb: ") }
 
 var kinds = map[string]error{
 	"ZF001": ErrRefused, "ZF002": ErrRefused, "ZF003": ErrRefused, "ZF004": ErrRefused,
@@ -158,7 +151,10 @@ func FromDriver(err error) error {
 		} else {
 			detail = field(cause, "Detail")
 		}
-		refusal := &Error{Code: code, kind: kinds[code], message: message, hint: field(cause, "Hint")}
+		if hint := field(cause, "Hint"); hint != "" {
+			message += "; hint: " + hint
+		}
+		refusal := &Error{Code: code, kind: kinds[code], message: message}
 		_ = json.Unmarshal([]byte(detail), &refusal.Detail) // some refusals have none
 		return refusal
 	}

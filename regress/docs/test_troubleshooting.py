@@ -410,7 +410,8 @@ def test_a_copy(it):
     it.server.sql(f"CREATE DATABASE restored TEMPLATE {it.address['dbname']} OWNER {it.installer}")
     it.callback(it.server.sql, "DROP DATABASE restored WITH (FORCE)")
     it.address["dbname"] = "restored"
-    it.sees(it.lead("web-1"))
+    it.sees(refused := it.lead("web-1"))
+    assert re.search(r"fence_adopt\(\)|`fence adopt`", refused.said())
     assert it.first_command(CAPABILITIES, "fencing") == [("false",)]
     it.runs()
     assert "a failover or restore" in it.error_of("SELECT fence.fence_acquire('scene', 'leader')")
