@@ -74,6 +74,10 @@ function load(db) {
   try {
     db.loadExtension(path);
   } catch (cause) {
+    if (/extension loading is not allowed/.test(String(cause))) {
+      throw new SetupError('this connection may not load extensions; with node:sqlite, open it with'
+        + ' { allowExtension: true }', { cause });
+    }
     throw new SetupError(`could not load the SQLite extension ${path}; reinstall fencedb on this`
       + ` machine (${cause})`, { cause });
   }

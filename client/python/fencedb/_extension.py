@@ -11,6 +11,13 @@ if TYPE_CHECKING:  # a Python without sqlite3 can still use PostgreSQL
     import sqlite3
 
 SUFFIX = {"darwin": ".dylib", "win32": ".dll"}.get(sys.platform, ".so")
+NO_AIOSQLITE = ("fencedb does not support aiosqlite; use sqlite3 with Session, or PostgreSQL. To"
+                " call Fence's SQL through aiosqlite, run `await db.enable_load_extension(True);"
+                " await db.load_extension(fencedb.loadable_path())`")
+
+
+def is_of_aiosqlite(db: object) -> bool:
+    return "aiosqlite" in type(db).__module__  # SQLAlchemy's adapter counts too
 
 
 def sql_edition() -> str:
@@ -41,6 +48,8 @@ def load(connection: sqlite3.Connection) -> None:
     Args:
         connection: One of your own. Fence loads itself into those that `connect` returns.
     """
+    if is_of_aiosqlite(connection):
+        raise SetupError(NO_AIOSQLITE)
     cursor = connection.cursor()
     cursor.row_factory = None
     try:

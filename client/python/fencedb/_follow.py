@@ -47,7 +47,8 @@ def follow_owner(target: Target, *, require_owner: bool = False) -> Target:
         adapter_django.hook(target, require_owner)
     else:
         raise SetupError("follow_owner takes Django's connection, an engine of SQLAlchemy or a pool"
-                         f" of psycopg_pool, not {type(target).__name__}; with anything else, use"
+                         f" of psycopg_pool, not {type(target).__name__}; with Flask-SQLAlchemy,"
+                         " pass db.engine inside app.app_context(); with anything else, use"
                          " owner.assert_on")
     Block.are_followed = True
     return target

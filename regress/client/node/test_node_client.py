@@ -142,6 +142,12 @@ def test_another_driver_is_told_of_the_supported_ones(tmp_path, runtime, driver,
     output = succeed("timeout", "120", variant.built(runtime) if runtime else "node",
                      tmp_path / "main.cjs")
     assert output.count("SetupError: fencedb supports the drivers pg and better-sqlite3") == 3
+    if driver == "node:sqlite":
+        (tmp_path / "load.cjs").write_text("""
+            const { load } = require('fencedb'), { DatabaseSync } = require('node:sqlite');
+            require('assert').throws(() => load(new DatabaseSync(':memory:')), /allowExtension/);
+            load(new DatabaseSync(':memory:', { allowExtension: true }));""")
+        succeed("timeout", "120", variant.built(runtime), tmp_path / "load.cjs")
 
 
 @pytest.mark.lint

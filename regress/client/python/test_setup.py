@@ -8,7 +8,7 @@ import sys
 import psycopg
 import pytest
 import variant
-from client.python.either import fencedb
+from client.python.either import fencedb, in_loop
 
 
 def acquire(connect, **options):
@@ -27,6 +27,22 @@ def test_postgresql(place, database, change, user, advice):
     with pytest.raises(fencedb.SetupError, match=advice) as raised:
         acquire(lambda: psycopg.connect(place[1], user=user))
     assert raised.value.__context__ is None
+
+
+@pytest.mark.newest
+@in_loop
+async def test_the_advice_for_aiosqlite_works(tmp_path):
+    aiosqlite = pytest.importorskip("aiosqlite")
+    with pytest.raises(TypeError, match="not support aiosqlite"):
+        acquire(lambda: aiosqlite.connect(tmp_path / "app.db"))
+    with pytest.raises(TypeError, match="not support aiosqlite"):
+        await fencedb.AsyncSession(lambda: aiosqlite.connect(tmp_path / "app.db")).__aenter__()
+    async with aiosqlite.connect(tmp_path / "app.db") as db:
+        with pytest.raises(fencedb.SetupError, match="not support aiosqlite") as raised:
+            fencedb.load(db)
+        for call in str(raised.value).split("`")[1].split("; "):
+            await eval(call.removeprefix("await "))
+        await db.execute("SELECT fence_install()")
 
 
 @pytest.mark.parametrize("setting", ["sslmode", "target_session_attrs", "gssencmode"])

@@ -9,6 +9,7 @@ from typing import Any, Callable
 
 from .._clock import now
 from .._current import unfenced
+from .._extension import NO_AIOSQLITE, is_of_aiosqlite
 from .._runtime import GiveUp, Runtime, Threads, wake
 from .._timing import hanging_connect_pause
 from .connection import HOOKED, Connection, is_a
@@ -50,6 +51,8 @@ class ConnectCalls:
 
     async def call(self, options: Options) -> Any:
         db, awaits = self.connect(**options), self.runtime.awaits
+        if is_of_aiosqlite(db) and not awaits:
+            raise TypeError(NO_AIOSQLITE)
         if inspect.isawaitable(db) != awaits:
             if inspect.iscoroutine(db):
                 db.close()
@@ -67,6 +70,8 @@ class ConnectCalls:
             return db
         with suppress(Exception):
             await self.runtime.result(db.close())  # a pool's proxy goes back to its pool
+        if is_of_aiosqlite(db):
+            raise TypeError(NO_AIOSQLITE)
         raise TypeError("connect must return a new connection of psycopg 3 or sqlite3, or one from"
                         f" psycopg_pool's getconn, not {type(db).__name__}; to write through"
                         " another driver or an ORM, pass its connection to owner.assert_on")
