@@ -79,10 +79,15 @@ Exit depose(const Arguments& arguments) {
   const Value deposed =
       with_progress("deposing", {}, [&] { return database.query(sql, what); }).value();
   const std::string find =
-      "SELECT 1 FROM " + database.qualified("oplog_status") + " WHERE namespace = $1 AND key = $2";
-  const auto key = [&] { return read_primary(database, find, {operands[0], operands[1]}); };
-  if (deposed.integer() == 0 && !arguments.has("json") && is_known_empty(key)) {
-    show_answer(arguments, {"deposed", "reason"}, {deposed, "no such key"});
+      "SELECT CASE WHEN writer IS NULL THEN 'the key has no owner'"
+      " ELSE 'the key is now owned at epoch ' || epoch END FROM " +
+      database.qualified("oplog_status") + " WHERE namespace = $1 AND key = $2";
+  Result found;
+  const auto key = [&] { return found = read_primary(database, find, {operands[0], operands[1]}); };
+  const bool explains = deposed.integer() == 0 && !arguments.has("json");
+  if (const Value reason = explains && is_known_empty(key) ? "no such key" : found.value();
+      !reason.is_null()) {
+    show_answer(arguments, {"deposed", "reason"}, {deposed, reason});
   } else {
     show_answer(arguments, {"deposed"}, {deposed});
   }

@@ -128,9 +128,10 @@ def test_depose(database):
     assert code_of(database, "SELECT fence_check('n', 'k', 1, ?)", owner) == "ZF003"
 
     campaign(database, "k", "waiter", waiter)
-    assert fence("depose n k 1", status=1) == "depose:\n  deposed  no\n"
+    assert fence("depose n k 1", status=1).endswith(
+        "no\n  reason   the key is now owned at epoch 2\n")
     assert fence("depose n k") == "depose:\n  deposed  yes\n"
-    fence("depose n k", status=1)
+    assert "the key has no owner" in fence("depose n k", status=1)
     fence("depose n typo", status=1)
     assert one(database, "SELECT count(*) FROM oplog_status") == 1
 
