@@ -6,6 +6,7 @@ import re
 import select
 import sqlite3
 import sys
+import uuid
 
 import node_modules
 import psycopg
@@ -214,6 +215,25 @@ def test_the_checklist_satisfies_the_doctor_and_counts_the_connections(edition, 
               environment=server.variables()).wait_until_it_says("leading")
 
         assert server.sql("SELECT count(*) FROM pg_stat_activity WHERE usename = 'app'") == stated
+
+
+@pytest.mark.expects_in_log("fence terminated process")
+@pytest.mark.parametrize("edition", ["extension", "sql"])
+def test_the_guides_takeover_frees_the_rows_of_a_paused_owner(edition):
+    guide = (transcript.TOP / "docs/guide/oplog.md").read_text(encoding="utf-8")
+    steps = guide.partition("## Taking over a log\n\n")[2].partition("\n\n")[0]
+    old, new = (f"'services', 'k', {epoch}, '{uuid.uuid4()}'" for epoch in (1, 2))
+    arguments = {"oplog_read": "'services', 'k'", "fenced_append": f"{new}, 1, 'new'"}
+    with server_after(CHECKLIST, edition) as server:
+        server.sql("CREATE TABLE total AS SELECT 0 AS n; GRANT SELECT, UPDATE ON total TO app")
+        with (contextlib.closing(server.connect(user=APP)) as paused,
+              server.connect(user=APP, options=f"-c lock_timeout={LONGEST}s") as successor):
+            paused.execute(f"SELECT fence.oplog_metadata_upsert({old})")
+            paused.execute(f"BEGIN; SELECT fence.fenced_append({old}, 1, 'old');"
+                           " UPDATE total SET n = n + 1")
+            for call in re.findall(r"`(\w+)`", steps):
+                successor.execute(f"SELECT fence.{call}({arguments.get(call, new)})")
+            assert successor.execute("UPDATE total SET n = n + 10 RETURNING n").fetchone() == (10,)
 
 
 @pytest.mark.quick
