@@ -1,7 +1,8 @@
 """Runs programs/: what a user of each driver would write, with the driver's default settings.
 
 Each acquires key 42, updates its protected row, appends its argument and commits. Then it renews,
-releases the key, and prints the refusal that follows and the entry."""
+releases the key, and prints the refusal that follows and the entry. On the PostgreSQL extension it
+also gets a holder as an argument, for which it takes a record lock in autocommit."""
 import contextlib
 import importlib.util
 import json
@@ -65,10 +66,10 @@ def make_accounts(database):
     assert code_of(database, "UPDATE accounts SET balance = 9") == "ZF005"
 
 
-def check(command, variables, database):
+def check(command, variables, database, *holder):
     inherited = {name: value for name, value in os.environ.items() if not name.startswith("PG")}
-    done = subprocess.run([*command, TEXT], env={**inherited, **variables, "LC_ALL": "C.UTF-8"},
-                          capture_output=True, timeout=120, check=False)
+    done = subprocess.run([*command, TEXT, *holder], capture_output=True, timeout=120, check=False,
+                          env={**inherited, **variables, "LC_ALL": "C.UTF-8"})
 
     assert done.returncode == 0, done.stderr.decode()
     code, detail, entry = re.fullmatch(r"(\w+) (.*)\n(.*)", done.stdout.decode()).groups()
@@ -97,7 +98,8 @@ def test_postgresql(tcp_server, driver):
         make_accounts(database)
         database.rows("SELECT fence_grant_writer('app', 'app')")
         database.rows("GRANT SELECT, UPDATE ON accounts TO app")
-        check(command, tcp_server.tcp_variables("app"), database)
+        check(command, tcp_server.tcp_variables("app"), database, new_writer())
+        assert database.rows("SELECT scope, key FROM delegations") == [("app", "42")]
 
 
 @pytest.fixture(scope="module", name="managed_server")

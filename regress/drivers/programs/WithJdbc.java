@@ -30,6 +30,9 @@ class WithJdbc {
       } catch (PSQLException error) {
         System.out.println(error.getSQLState() + " " + error.getServerErrorMessage().getDetail());
       }
+      if (arguments.length > 1) {
+        run(db, "SELECT fence.delegation_grant('app', ?, ?, 300000, 0)", key, arguments[1]);
+      }
       System.out.write(payload);
       System.out.flush();
     }

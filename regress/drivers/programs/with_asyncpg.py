@@ -22,6 +22,9 @@ async def main(key: int, text: str) -> bytes:
         await db.execute("SELECT fence.fence_check('app', $1::bigint, $2, $3::uuid)", *owner)
     except asyncpg.PostgresError as error:
         print(error.sqlstate, error.detail, flush=True)
+    for holder in sys.argv[2:]:
+        await db.execute("SELECT fence.delegation_grant('app', $1::bigint, $2, 300000, 0)",
+                         key, holder)
     await db.close()
     return payload
 

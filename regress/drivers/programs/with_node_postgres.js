@@ -15,6 +15,9 @@ async function main(key, text) {
   await db.query("SELECT fence.fence_release('app', $1, $2, $3)", owner);
   await db.query("SELECT fence.fence_check('app', $1, $2, $3)", owner)
     .catch((error) => console.log(error.code, error.detail));
+  for (const holder of process.argv.slice(3)) {
+    await db.query("SELECT fence.delegation_grant('app', $1, $2, 300000, 0)", [key, holder]);
+  }
   await db.end();
   process.stdout.write(payload);
 }

@@ -18,4 +18,7 @@ with psycopg.connect() as db:
         db.execute("SELECT fence.fence_check('app', %s, %s, %s)", owner)
     except psycopg.Error as error:
         print(error.sqlstate, error.diag.message_detail, flush=True)
+for holder in sys.argv[2:]:
+    with psycopg.connect(autocommit=True) as db:
+        db.execute("SELECT fence.delegation_grant('app', %s, %s, 300000, 0)", (key, holder))
 sys.stdout.buffer.write(payload)

@@ -19,4 +19,7 @@ with psycopg2.connect("") as db, db.cursor() as cursor:
         cursor.execute("SELECT fence.fence_check('app', %s, %s, %s)", owner)
     except psycopg2.Error as error:
         print(error.pgcode, error.diag.message_detail, flush=True)
+for holder in sys.argv[2:]:
+    db.autocommit = True  # `with db` would begin a transaction even so
+    db.cursor().execute("SELECT fence.delegation_grant('app', %s, %s, 300000, 0)", (key, holder))
 sys.stdout.buffer.write(payload)

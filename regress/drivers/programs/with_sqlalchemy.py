@@ -21,4 +21,7 @@ with Session(create_engine("postgresql://")) as db:
         db.execute(select(fence.fence_check(*owner)))
     except DBAPIError as error:
         print(error.orig.diag.sqlstate, error.orig.diag.message_detail, flush=True)
+for holder in sys.argv[2:]:
+    with create_engine("postgresql://", isolation_level="AUTOCOMMIT").connect() as db:
+        db.execute(select(fence.delegation_grant("app", key, holder, 300000, 0)))
 sys.stdout.buffer.write(payload)
