@@ -146,9 +146,9 @@ class Incident(contextlib.ExitStack):
                     self.pids[example] = value
         return dict(zip(*found[:2])) if found[1:] else None
 
-    def turns_to(self, heading, key="leader"):
-        """Follows a link: that entry's blocks come next."""
-        self.unread[:0] = [(language, body.replace("leader", key))
+    def turns_to(self, heading, key="leader", epoch=1):
+        """Follows a link: that entry's blocks come next, for this key and epoch."""
+        self.unread[:0] = [(language, body.replace("leader", key).replace("=> 2", f"=> {epoch}"))
                            for language, body in blocks(heading)]
 
     def first_command(self, number, *columns):

@@ -1,6 +1,7 @@
 """Each entry of docs/operations/troubleshooting.md, in a real incident: its messages appear, its
 command shows the cause, and after its cure the work goes on. incident.py reads the page."""
 import contextlib
+import importlib
 import re
 import subprocess
 import sys
@@ -24,6 +25,7 @@ CANDIDATES, HISTORY, CAPABILITIES = 1, 2, 3  # the first commands
 
 
 def test_every_block_and_every_clients_message_has_a_case():
+    importlib.import_module("docs.test_troubleshooting_logs")  # It adds its cases.
     assert {heading for heading in ENTRIES if blocks(heading)} <= set(CASES) <= set(ENTRIES)
     for heading, cases in CASES.items():
         labels = {label for language, body in blocks(heading) if language == "text"
@@ -41,6 +43,7 @@ def test_the_index_quotes_the_messages_of_its_sections():
         assert [one for one in re.findall(r"`(.*?)`", quotes) if one not in shown] == []
 
 
+@pytest.mark.expects_in_log("fence cannot evict process")  # if the leader is in a transaction
 @entry("First commands")
 def test_the_first_commands(it):
     it.acquire(it.connect(application_name="web-1"), lease_ms=100)
@@ -48,13 +51,15 @@ def test_the_first_commands(it):
     it.works("web-2")
     it.lead("web-3")
     it.await_candidates(2)
-    it.diagnoses()
+    epoch = it.diagnoses()["epoch"]
     it.diagnoses()
     assert it.diagnoses()["edition"] == it.edition.split()[0].lower()
     for words in sorted(set(re.findall(r"`fence (?!run|terminated)([^`]+)`", PAGE))):
         done = subprocess.run([FENCE, "--url", it.url(it.installer), *words.split()],
                               capture_output=True, text=True, timeout=LONGEST, check=False)
         assert done.returncode in (0, 1) and not done.stderr, done  # 1 is a finding, or "no"
+    it.turns_to("Forcing a handover", epoch=epoch)
+    assert it.runs().split()[-1] == "t"
 
 
 # ---- Nobody leads ------------------------------------------------------------------
@@ -87,6 +92,7 @@ def test_a_dead_owner(it):
 
 @entry("Forcing a handover")
 def test_a_handover(it):
+    it.acquire(lease_ms=0)
     it.acquire()
     it.lead("web-2")
     it.await_candidates(2)
