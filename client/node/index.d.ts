@@ -492,7 +492,8 @@ export class Session<Db extends Connection = Connection> {
    *
    * Only the present period's job runs, also at the start. A failed run is retried until the period
    * ends, which repeats what it had committed, unless it has called `Owner.finish`. The first
-   * pause is a fifth of the lease, or 2 s if that is less. Each failed run of a tick doubles it.
+   * pause is a fifth of the lease, or 2 s if that is less. Each failed run of a tick doubles it,
+   * up to an hour.
    *
    * A run that still goes on one lease after it has lost its key is abandoned, and later runs
    * start. Its writes stay refused, but it keeps any client that it has taken from your pool.

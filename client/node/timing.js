@@ -3,6 +3,7 @@
 
 /** @typedef {(lease: number) => number} Timer */
 
+const LONGEST_JOB_PAUSE = 3_600_000;
 /** @type {Timer} */
 const callDeadline = (lease) => Math.min(Math.max(lease * 2 / 5, 5000), 30_000);
 /** @type {Timer} */
@@ -21,6 +22,7 @@ module.exports = {
   PING_AFTER: 10_000,
   PING_DEADLINE: 1000,
   GROWTH_PAUSE: 5000,
+  LONGEST_JOB_PAUSE,
   callDeadline,
   /** @type {Timer} Deferred triggers can make a commit slow. */
   commitDeadline: (lease) => Math.max(callDeadline(lease), lease),
@@ -34,7 +36,7 @@ module.exports = {
   /** @type {(lease: number, failures: number) => number} After so many failures in a row. */
   workPause: (lease, failures) => Math.min(2 ** failures, 32) * fleetInterval(lease),
   /** @type {(lease: number, failures: number) => number} After so many failed runs of one tick. */
-  runPause: (lease, failures) => 2 ** failures * fleetInterval(lease),
+  runPause: (lease, failures) => Math.min(2 ** failures * fleetInterval(lease), LONGEST_JOB_PAUSE),
   /** @type {Timer} For how long refused logins are outlasted. */
   refusalLimit: (lease) => 10 * lease,
   /** @type {(calls: number) => number} While so many calls of `connect` hang. */

@@ -85,10 +85,11 @@ def java(timers, folder):
 
 
 @pytest.mark.parametrize("client, lacks", [
-    (java, {"eager_poll_pause", "eager_wait", *OF_OWN_POOL} - {"wait_overrun"}),
-    (python, []), (node, []), (golang, OF_OWN_POOL),
+    (java, {"eager_poll_pause", "eager_wait", "longest_job_pause", *OF_OWN_POOL}
+     - {"wait_overrun"}),
+    (python, []), (node, []), (golang, ["longest_job_pause", *OF_OWN_POOL]),
     (cpp, ["connect_pause", "hanging_connect_pause", "commit_deadline", "term_interval",
-           "fleet_interval", *OF_OWN_POOL])])
+           "fleet_interval", "longest_job_pause", *OF_OWN_POOL])])
 def test_the_vectors(client, lacks, tmp_path):
     expected = {(name, argument): ms for name, argument, ms in TIMERS if name not in lacks}
     batch, *values = client(list(expected), tmp_path)
@@ -108,6 +109,14 @@ def test_the_pauses_after_failed_work(tmp_path):
     in_go = printed_by_go([f"nextWorkPause({one})" for one in [0, *WORK_PAUSES[:-1]]], tmp_path)
 
     assert [in_python, in_node, in_go] == [WORK_PAUSES] * 3
+
+
+@pytest.mark.parametrize("client, name, lease", [(python, "job_pause", 30),
+                                                 (node, "run_pause", 30_000)])
+def test_the_pause_of_a_periodic_job_has_a_limit(client, name, lease, tmp_path):
+    _, *pauses = client([(name, f"{lease}, {failures}") for failures in (11, 12, 2000)], tmp_path)
+
+    assert pauses == [2_048_000, FIXED["longest_job_pause"], FIXED["longest_job_pause"]]
 
 
 def test_the_pauses_after_failed_work_in_java(tmp_path):

@@ -233,8 +233,8 @@ class Session(Generic[Connection]):
         such a handle. Use it in a with statement, or call `Handle.start`.
 
         Only the present period's job runs, also at the start. A failed run is retried until the
-        period ends, after a pause that doubles each time. That repeats what it had committed,
-        unless it has called `Owner.finish`.
+        period ends, after a pause that doubles each time, up to an hour. That repeats what it had
+        committed, unless it has called `Owner.finish`.
 
         A run that goes on for a lease after it has lost its key is abandoned, and later runs go on.
         With three such runs alive, the handle waits for one to end, and `Handle.is_stuck` is true.

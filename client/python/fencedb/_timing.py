@@ -13,6 +13,7 @@ IDLE_LIMIT = 5.0
 PING_AFTER = 10.0
 PING_DEADLINE = 1.0
 GROWTH_PAUSE = 5.0
+LONGEST_JOB_PAUSE = 3600.0
 MOST_ABANDONED_RUNS = 3  # A periodic job campaigns no more while so many are alive.
 
 
@@ -67,4 +68,5 @@ def fleet_interval(lease: float) -> float:
 
 def job_pause(lease: float, failures: int) -> float:
     """After so many failed runs of one tick of a periodic job. The next tick ends it."""
-    return fleet_interval(lease) * 2.0 ** failures
+    # The exponent has a limit too, because 2.0 ** 1024 raises OverflowError.
+    return min(fleet_interval(lease) * 2.0 ** min(failures, 64), LONGEST_JOB_PAUSE)

@@ -121,7 +121,7 @@ test('with three abandoned runs, a job is stuck until one ends, but can stop', a
 /** A statement timeout is a transient error, after which a leader would not pause. */
 const timeOut = () => Promise.reject(Object.assign(new Error('timeout'), { code: '57014' }));
 
-test('each failed run doubles the pause, without a cap', async (t) => {
+test('each failed run doubles the pause, beyond the longest of a leader', async (t) => {
   const [keys, count] = logging(t, { lease: 400 }), starts = [];
   keys.every('app', newKey(), FOR_EVER, () => starts.push(performance.now()) && timeOut());
   await until(() => starts.length === 7);
