@@ -209,7 +209,10 @@ def test_a_second_copy_of_the_command_stands_by(project):
     migrate(project)
     first = project.start("django", "relay")
     wait_until(lambda: has_written(first), START_UP)
-    second = project.start("django", "relay")
+    # It starts during an outage, as after a supervisor's restart. A socket's path must be short.
+    second = project.start("django", "relay", PGHOST="/proc/self/cwd/sockets")
+    wait_until(lambda: "No such file" in second.said(), START_UP)
+    (project.folder / "sockets").symlink_to(project.server.folder)
     wait_until(lambda: len(project.rows("TABLE fence.fence_candidates")) == 2, START_UP)
     assert not has_written(second)
     project.db.execute("SELECT fence.fence_depose('shop', 'relay')")

@@ -92,6 +92,14 @@ def test_one_leads_until_sigterm_and_a_superseded_program_is_refused(db, lead, t
     assert epochs(db) == sorted(epochs(db))
 
 
+def test_a_copy_that_starts_during_an_outage_leads_afterwards(recipe_server, lead):
+    recipe_server.stop()
+    restarted = lead("restarted")
+    restarted.wait_until_it_says("Is the server running")
+    recipe_server.start()
+    assert epoch_of(restarted) == 1
+
+
 @pytest.mark.parametrize("recipe_server", [SqlServer, Server],
                          indirect=True)
 def test_a_leader_that_hangs_hands_over(db, lead):
