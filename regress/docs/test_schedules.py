@@ -12,6 +12,7 @@ from typing import NamedTuple
 import pytest
 import transcript
 import variant
+from commands import succeed
 from docs.examples_database import connect, run
 from manual import ENGINES, WRITERS, statements
 from pgserver import Server
@@ -174,6 +175,14 @@ def hang_once():
 
     wait_until(lambda: has_succeeded(successor))
     assert page_server.sql(recipe.done_once) == "t"
+
+
+@pytest.mark.parametrize("zone", ["UTC", "Asia/Tokyo"])
+def test_the_crontabs_tick_is_the_date_of_its_host_at_every_start(zone):
+    tick = re.search(r'--tick "\$\((.*?)\)"', block("fence run"))[1]
+    for hour in 3, 23:
+        assert succeed("env", f"TZ={zone}", "sh", "-c",
+                       f"{tick} -d $(date -Is -d 2027-01-31T{hour}:00)") == "2027-01-31\n"
 
 
 def next_hour(server):
