@@ -79,6 +79,19 @@ def test_a_refresh_keeps_the_key_until_its_dependency_ends(project, scope, statu
     assert post(f"/refresh-in-{scope}/1") == status
 
 
+@pytest.mark.expects_in_log("fence terminated process")
+@pytest.mark.parametrize("commits, status", [(False, 503), (True, 200)])
+def test_a_loop_needs_a_commit_in_a_block_that_only_reads(project, commits, status):
+    _, post = serve(project, "contexts:app")
+    with ThreadPoolExecutor() as threads:
+        loop = threads.submit(post, f"/loop?commits={commits}")
+        pid = project.wait_for_quote()
+        project.db.execute("SELECT fence.fence_depose('orders', 1)")
+        project.answer_quote(pid, 100)
+
+        assert loop.result() == status
+
+
 def test_the_daily_job_skips_its_second_call(project):
     (project.folder / "twice.py").write_text("""if True:
         import asyncio

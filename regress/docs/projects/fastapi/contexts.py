@@ -7,6 +7,7 @@ from database import Session, keys
 from fastapi import BackgroundTasks, Depends
 from main import app
 from models import Invoice
+from prices import quote
 
 sync_keys = fencedb.Session(psycopg.connect)
 
@@ -48,6 +49,17 @@ async def store_later(order_id: int, tasks: BackgroundTasks):
 async def get_db():
     async with Session() as db:
         yield db
+
+
+@app.post("/loop")
+async def read_one_order_and_write_the_next(commits: bool, db=Depends(get_db)):
+    async with keys.acquire("orders", 1):
+        await db.get(Invoice, 1)
+        if commits:
+            await db.commit()
+    async with keys.acquire("orders", 2):
+        db.add(Invoice(order_id=2, cents=await quote(2)))
+        await db.commit()
 
 
 for scope in "request", "function":
