@@ -159,6 +159,17 @@ def test_a_failed_compilation_warns_and_serves_postgresql(tool, folder, git_url,
     supersede("sql")
 
 
+def test_a_vendored_package_installs_on_another_machine(folder, git_url):
+    lines = re.search(r"export.*\nmkdir[^`]*", (TOP / "docs/operations/install.md").read_text())[0]
+    script = f"""/usr/bin/python3 -m venv venv && . venv/bin/activate
+        mkdir laptop && cd laptop && echo {{}} > package.json
+        {lines.replace("git+file:///path/to/fence", git_url)}
+        rm -rf node_modules ../source.git && mv ../laptop ../ci && pip uninstall -y fencedb
+        pip install -r requirements.txt && python -c 'import fencedb; fencedb.sql_edition()'
+        npm ci --cache empty && node -e 'require("fencedb").sqlEdition()'"""
+    run("sh", "-ec", script.replace(" && ", "; "), cwd=folder, npm_config_audit="false")
+
+
 def test_npm_without_scripts_has_the_sql_edition(folder, git_url):
     npm = Npm(folder)
     run(*npm.install, "--ignore-scripts", git_url, cwd=folder, FENCE_SQLITE="no")
