@@ -319,11 +319,11 @@ def test_a_hung_run(it):
 @entry("The job is skipped as done", CLIENTS)
 def test_a_skipped_job(it):
     def command():
-        return it.run("web-1", "report", "--min-interval", "22h", "--", "true")
+        return it.run("web-1", "report", "--tick", 1767225600, "--", "true")
 
     assert command().process.wait(LONGEST) == 0
     it.sees(command() if it.client == "fence run" else
-            it.act("web-2", f"job report - {22 * 3_600_000} 0", EVENTS="1"))
+            it.act("web-2", "job report 1767225600 - 0", EVENTS="1"))
 
 
 @entry("The stored tick is too high", CLIENTS)
