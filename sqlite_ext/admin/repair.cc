@@ -1,10 +1,12 @@
 // fence_repair(): what differs from what fence_install makes is made anew: triggers,
-// indexes, views, the marker. A table holds what cannot be made up.
+// indexes, views, the marker. A table holds what cannot be made up. It also restores what
+// fence_protect made, because a migration that rebuilds a table drops that.
 #include "core/base/text_sink.h"
 #include "sqlite_ext/admin/install.h"
 #include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/protect/protect_calls.h"
 #include "sqlite_ext/state/schema_check.h"
 #include "sqlite_ext/txn/write_scope.h"
 
@@ -107,6 +109,20 @@ bool make_anew(Connection* connection, const SchemaCheck& schema, Failure* failu
          make_marker(connection, failure) && prepare_end(connection, failure);
 }
 
+// A power cut must not reopen a table that was repaired. Unlike run_durably, this writes nothing if
+// nothing needs repair, and also works under an authorizer that forbids the flush's pragma.
+template <typename Write>
+bool run_flushed(Connection* connection, Write write, Failure* failure) noexcept {
+  Failure unflushed;
+  const DurableCommit durable(connection, &unflushed);
+  if (unflushed.rc() == SQLITE_NOMEM) {
+    failure->out_of_memory();
+    return false;
+  }
+  const auto judge = [](Failure*) { return true; };
+  return run_write(connection, judge, write, failure);
+}
+
 }  // namespace
 
 bool repair_locked(Connection* connection, int* count, WriteProgress* progress,
@@ -140,16 +156,22 @@ void fence_repair(sqlite3_context* context, int, sqlite3_value**) {
   Connection* connection = connection_of(context);
   Failure failure;
   int count = 0;
+  int tables = 0;
+  const bool has_reader = may_have_reader(connection->db);
   const CallScope scope(connection, &failure);
-  const auto judge = [](Failure*) { return true; };
   const auto write = [&](WriteProgress* progress, Failure* failed) {
-    return repair_locked(connection, &count, progress, failed);
+    return repair_locked(connection, &count, progress, failed) &&
+           repair_protections(connection, has_reader, &tables, progress, failed);
   };
-  if (!scope.entered() || !check_may_change_schema(connection, &failure) ||
-      !run_write(connection, judge, write, &failure)) {
+  const bool done = scope.entered() && check_may_change_schema(connection, &failure) &&
+                    run_flushed(connection, write, &failure);
+  connection->protected_tables.forget();
+  if (!done) {
     failure.raise(context);
     return;
   }
+  connection->transaction.durable |= tables > 0 && connection->transaction.enlisted();
+  count += tables;
   if (count > 0) {
     sqlite3_log(SQLITE_NOTICE, "fence_repair: recreated %d objects", count);
   }

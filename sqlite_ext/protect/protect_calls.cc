@@ -253,6 +253,18 @@ bool unprotect_locked(Connection* connection, std::string_view relation, bool ha
          write_protect_calls(connection, found.control.format, failure);
 }
 
+bool needs_repair(const TableState& state) noexcept {
+  for (int i = 0; i < protection_parts; ++i) {
+    const auto part = static_cast<ProtectionPart>(i);
+    // No trigger can compare a listed column that the table has lost.
+    if (state.part(part) != PartState::fits &&
+        (part != ProtectionPart::columns || state.sql().missing_column().empty())) {
+      return true;
+    }
+  }
+  return false;
+}
+
 }  // namespace
 
 bool read_relation(sqlite3_value* value, std::string_view* relation, Failure* failure) noexcept {
@@ -305,6 +317,50 @@ bool protect_copied(Connection* connection, const StoredProtection& wanted, Aren
   call.wanted = wanted;
   call.source = Source::copy;
   return protect_locked(connection, &call, progress, failure);
+}
+
+bool repair_protections(Connection* connection, bool has_reader, int* count,
+                        WriteProgress* progress, Failure* failure) noexcept {
+  Arena arena;
+  Control control;
+  ProtectionRow* rows = nullptr;
+  SchemaRows schema;
+  if (Failure unread; !read_control(connection, &control, &unread) ||
+                      !read_protections(connection, control, &arena, &rows, &unread) ||
+                      (rows != nullptr && !schema.read(connection, &unread))) {
+    if (unread.code() == Code::none) {
+      *failure = unread;
+    }
+    return !failure->failed();
+  }
+  for (const ProtectionRow* row = rows; row != nullptr; row = row->next) {
+    TableState state;
+    const ProtectionRow* renamed = nullptr;
+    // Storing a modified row again would give it a valid checksum.
+    if (!row->sound() || find_protection(rows, row->stored.relation) != row) {
+      continue;
+    }
+    if (!state.read(connection, *row, identity_of(control.seal_key), schema, failure) ||
+        (needs_repair(state) &&
+         !find_renamed(rows, schema, state.shape().name(), &renamed, failure))) {
+      return false;
+    }
+    // If another protected table has taken this name, only the caller knows whose settings apply.
+    if (!needs_repair(state) || renamed != nullptr) {
+      continue;
+    }
+    WriteProgress written;
+    Failure failed;
+    const bool done = protect_again(connection, row->stored, has_reader, &arena, &written, &failed);
+    progress->partial |= written.partial;
+    if (done) {
+      ++*count;
+    } else if (written.partial || failed.code() == Code::none) {
+      *failure = failed;
+      return false;
+    }
+  }
+  return true;
 }
 
 void fence_protect(sqlite3_context* context, int count, sqlite3_value** values) {

@@ -28,6 +28,12 @@ bool protect_again(Connection* connection, const StoredProtection& wanted, bool 
 bool protect_copied(Connection* connection, const StoredProtection& wanted, Arena* arena,
                     WriteProgress* progress, Failure* failure) noexcept;
 
+// Protects each registered table again that has lost a part of its protection, and adds their
+// number to *count. It needs main's write lock. A refusal that comes before any write is no
+// failure, because fence_doctor reports the table.
+bool repair_protections(Connection* connection, bool has_reader, int* count,
+                        WriteProgress* progress, Failure* failure) noexcept;
+
 // Runs write(WriteProgress*, Failure*), which changes how a table is protected. It is flushed like
 // a claim, because a power cut must not bring back an exception that was withdrawn.
 template <typename Write>

@@ -13,7 +13,8 @@ namespace fence {
 namespace reasons {
 const Reason table_unsound = {
     Code::guard_broken, "%f, so its writes cannot be checked reliably",
-    "call fence_protect for the table again (fence_doctor lists every problem)"};
+    "run SELECT fence_repair(); if that does not help, call fence_protect for the table again, or "
+    "fence_unprotect if it was dropped (fence_doctor lists every problem)"};
 }  // namespace reasons
 
 namespace {

@@ -1,4 +1,5 @@
 """What a migration does to a protected table: it rebuilds it, or changes its protection."""
+import contextlib
 import sqlite3
 
 import pytest
@@ -8,6 +9,8 @@ pytestmark = pytest.mark.quick
 
 KEY = f"'n', 'k', {EPOCH}, '{OWNER}'"
 PROTECT = """SELECT fence_protect('work', 'n', '["step"]')"""
+REPAIR = "SELECT fence_repair()"
+ERRORS = "SELECT object, problem FROM fence_doctor WHERE severity = 'error'"
 CALLS = {
     "acquire": "SELECT fence_acquire('n', 7)",
     "try_acquire": "SELECT try_fence_acquire('n', 7)",
@@ -44,6 +47,47 @@ def test_every_call_that_asserts_notices_a_rebuilt_table(db, open_file, call):
         db.commit()
     assert steps(db) == []
     db.executescript(f"{PROTECT}; BEGIN; {CALLS[call]}; COMMIT")
+
+
+@pytest.mark.parametrize("change", ["DROP TABLE work; CREATE TABLE work(step INTEGER, state, note)",
+                                    "CREATE UNIQUE INDEX later ON work(note)",
+                                    "DROP TRIGGER fence_p_work_columns"])
+def test_repair_protects_a_table_again_with_all_its_settings(db, open_file, change):
+    db.executescript("""ALTER TABLE work ADD state; ALTER TABLE work ADD note;
+                        SELECT fence_protect('work', 'n', '["step"]', NULL, 'any');
+                        SELECT fence_protect_columns('work', '["state"]', 'anyone');
+                        SELECT fence_protect_mode('work', 'warn')""")
+    settings = db.execute("SELECT * FROM fence_protected").fetchall()
+    open_file().executescript(change)
+    assert [db.execute(REPAIR).fetchall() for _ in range(2)] == [[(1,)], [(0,)]]
+    assert db.execute("SELECT * FROM fence_protected").fetchall() == settings
+    assert db.execute(ERRORS).fetchall() == []
+
+
+@pytest.mark.parametrize("change", ["DROP TABLE work", "DROP TABLE work; CREATE TABLE work(other)",
+                                    "ALTER TABLE work RENAME TO old; CREATE TABLE work(step)",
+                                    "DROP TABLE work; ALTER TABLE spare RENAME TO work"])
+def test_repair_leaves_a_table_that_it_cannot_protect_to_the_doctor(db, change):
+    for table in "spare", "zone":
+        db.executescript(f"CREATE TABLE {table}(step); {PROTECT.replace('work', table)}")
+    db.executescript(f"BEGIN; {change}")
+    errors = db.execute(ERRORS).fetchall()
+    db.execute("DROP TRIGGER fence_p_zone_insert")
+    assert db.execute(REPAIR).fetchall() == [(1,)]
+    db.commit()
+    assert db.execute(ERRORS).fetchall() == errors != []
+    with pytest.raises(sqlite3.Error, match="^ZF020.*fence_repair.*fence_unprotect"):
+        db.executescript(f"BEGIN; {CALLS['acquire']}")
+    db.rollback()
+
+
+def test_repair_does_not_accept_a_modified_registration(db, path):
+    with contextlib.closing(sqlite3.connect(path)) as plain:
+        plain.executescript("""DROP TRIGGER fence_protected_update;
+                               UPDATE fence_protected_v1 SET namespace = 'other'""")
+    db.execute(REPAIR)
+    assert [name for name, _ in db.execute(ERRORS)] == ["table work"]
+    db.execute(PROTECT)
 
 
 def test_a_swap_that_keeps_the_old_table_can_follow_the_hint(db):
