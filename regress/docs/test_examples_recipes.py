@@ -388,6 +388,19 @@ def test_django_migrates_rows_and_then_a_cancelled_run_stays_cancelled(project, 
 
 
 @pytest.mark.parametrize("project", ["SQLite"], indirect=True)
+@pytest.mark.newest(also="debian")
+def test_django_rebuilds_the_table_forwards_and_backwards(project, tmp_path):
+    finish(project.manage("runs_owner", "migrate", "runs", "0001"))  # the file has no Fence yet
+    for target in "0004", "0003":
+        finish(project.manage("runs_owner", "migrate", "runs", target))
+        assert project.db.execute("SELECT fence_repair()").fetchall() == [(0,)]
+    assert cancel_the_run_of_a_frozen_worker(project, tmp_path / "document") == (
+        "run 1: refused with ZF003", ("cancelled", 0))
+    project.db.execute("DROP TABLE runs_run")
+    assert "no longer exists" in finish(project.manage("runs_owner", "migrate", "runs", "0003"), 1)
+
+
+@pytest.mark.parametrize("project", ["SQLite"], indirect=True)
 @pytest.mark.long("mutants")
 def test_django_without_fence_overwrites_the_cancellation(project, tmp_path):
     project.variables["FENCE"] = "off"

@@ -17,7 +17,7 @@ MARKDOWN = [transcript.TOP / path for path in sources.files(".md")]
 RUN_ELSEWHERE = {"cpp.md": {"cpp", "console"}, "cli.md": {"console"}, "go.md": {"go"},
                  "tutorial.md": {"python"}, "testing.md": {"js", "python", "yaml"},
                  "stalls.md": {"python"}, "oplog.md": {"pgsql"},
-                 "schema-tools.md": {"python", "ruby", "yaml"}, "supabase.md": {"pgsql"},
+                 "schema-tools.md": {"js", "python", "ruby", "yaml"}, "supabase.md": {"pgsql"},
                  "troubleshooting.md": {"pgsql"}, "failover.md": {"go"},
                  "monitoring.md": {"pgsql"},  # through client/monitored.py
                  "django.md": {"python"}, "fastapi.md": {"python"},

@@ -7,17 +7,19 @@ import shutil
 import subprocess
 import sys
 
+import fenced_file
 import pytest
 import transcript
 import variant
 from databases import code_of, open_database
+from node_modules import link_modules
 
 pytestmark = pytest.mark.long
 
 PAGE = (transcript.TOP / "docs/operations/schema-tools.md").read_text(encoding="utf-8")
 # Each block begins with the name of its file.
-PRINTED = {re.match(r"# ([^,\n]+)", body)[1]: body
-           for language, body in transcript.BLOCK.findall(PAGE) if language in ("python", "ruby")}
+PRINTED = {re.match(r"(?:#|//) ([^,\n]+)", body)[1]: body
+           for kind, body in transcript.BLOCK.findall(PAGE) if kind in ("js", "python", "ruby")}
 INSTALLS = re.compile(r'fencedb\.sql_edition\(\)|Rails\.root\.join\("db/fence.sql"\)\.read')
 CREATES = re.search(r"`(CREATE EXTENSION .*?)`", PAGE)[1]
 
@@ -78,6 +80,22 @@ def require(*modules):
         pytest.skip(f"{' or '.join(modules)} is not installed; run `scripts/deps drivers`")
 
 
+def check_rebuilds(project, forwards, backwards):
+    def as_owner(sql):
+        with contextlib.closing(fenced_file.connect(project.place[1])) as db, db:
+            db.executescript("BEGIN; SELECT fence_acquire('invoices', 7, 0)")
+            return db.execute(sql).rowcount
+
+    as_owner("INSERT INTO invoice(customer) VALUES (7)")
+    for command in forwards, backwards:
+        project.run(*command)
+        assert project.refusal_of("DELETE FROM invoice") == "ZF005"
+        assert as_owner("UPDATE invoice SET customer = 7") == 1
+    project.refusal_of("ALTER TABLE invoice RENAME customer TO client")
+    with pytest.raises(AssertionError, match="no longer has its key column"):
+        project.run(*forwards)
+
+
 MODELS = """
 from sqlalchemy import Column, Integer
 from sqlalchemy.orm import declarative_base
@@ -95,11 +113,18 @@ revision, down_revision = ${repr(up_revision)}, ${repr(down_revision)}
 def upgrade():
     ${upgrades or "pass"}
 """
+REBUILD = """from alembic import op
+revision, down_revision = "rebuild", "protect"
+def upgrade():
+    with op.batch_alter_table("invoice", recreate="always"):
+        pass
+downgrade = upgrade
+"""
 
 
 @pytest.mark.newest(also="debian")
 @on("SQLite", "SQL edition", "extension")
-def test_alembics_autogenerate_finds_only_the_users_change(project):
+def test_alembics_autogenerate_finds_only_the_users_change_and_a_rebuild_is_repaired(project):
     def alembic(*words):
         project.run(sys.executable, "-m", "alembic", *words)
 
@@ -131,6 +156,35 @@ def test_alembics_autogenerate_finds_only_the_users_change(project):
     project.write("migrations/env.py",
                   PRINTED["migrations/env.py"].replace(", include_name=include_name", ""))
     assert [name for name, _ in operations()].count("drop_table") > 10
+
+    if project.kind == "SQLite":
+        project.copy("migrations/env.py")
+        project.write("migrations/versions/rebuild.py", REBUILD)
+        command = sys.executable, "-m", "alembic"
+        check_rebuilds(project, (*command, "upgrade", "head"), (*command, "downgrade", "-1"))
+
+
+KNEX = {
+    "1_tables": """exports.up = exports.down = (db) => db.schema
+        .createTable('customer', (t) => { t.increments(); t.integer('cents'); })
+        .createTable('invoice', (t) => {
+          t.integer('customer').references('customer.id').onDelete('CASCADE'); t.integer('cents');
+        }).raw('INSERT INTO customer VALUES (7, 1)')
+        .raw(`SELECT fence_install(), fence_protect('invoice', 'invoices', '["customer"]')`);""",
+    "2_rebuild": """exports.up = exports.down = async (db) => {
+        for (const name of ['customer', 'invoice'])
+          await db.schema.alterTable(name, (t) => t.bigint('cents').alter()); };"""}
+
+
+@on("SQLite")
+def test_knex_rebuilds_a_protected_table_and_its_parent(project):
+    link_modules(project.folder)
+    for name, text in KNEX.items():
+        project.write(f"migrations/{name}.js", text)
+    project.copy("migrate.mjs")
+    migrate = "node", "--preserve-symlinks", "migrate.mjs"
+    project.run(*migrate, "up")
+    check_rebuilds(project, (*migrate, "latest"), (*migrate, "down"))
 
 
 DJANGO_TEST = """

@@ -7,8 +7,10 @@ from typing import Any
 
 import django
 import fencedb
-from django.db import connection
+from django.core.management import CommandError
+from django.db import connection, connections
 from django.db.backends.signals import connection_created
+from django.db.models.signals import post_migrate
 from django.dispatch import receiver
 
 ENABLED = os.environ.get("FENCE") != "off"  # off shows what happens with a lease alone
@@ -45,3 +47,15 @@ def prepare_sqlite(connection: Any, **_: object) -> None:
         if django.VERSION < (5, 1):  # it lacks the option "transaction_mode" of settings.py
             connection._start_transaction_under_autocommit = (
                 lambda: connection.cursor().execute("BEGIN IMMEDIATE"))
+
+
+@receiver(post_migrate)
+def repair_sqlite(using: str, **_: object) -> None:
+    """Django changes a table on SQLite by rebuilding it, which drops Fence's triggers."""
+    database = connections[using]
+    if database.vendor == "sqlite" and "fence_meta_v1" in database.introspection.table_names():
+        with database.cursor() as cursor:
+            cursor.execute("SELECT fence_repair()").fetchall()
+            cursor.execute("SELECT * FROM fence_doctor WHERE severity = 'error'")
+            if errors := cursor.fetchall():
+                raise CommandError(errors)

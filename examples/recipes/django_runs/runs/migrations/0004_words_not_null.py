@@ -8,7 +8,6 @@ class Migration(migrations.Migration):
     dependencies = [("runs", "0003_backfill_state")]
     operations = [
         # On PostgreSQL, Django replaces the NULLs with an UPDATE.
-        migrations.RunPython(lambda *_: fence.call("fence_override", "runs_run")),
-        migrations.AlterField("Run", "words", models.IntegerField(default=0)),
-        # On SQLite, Django has rebuilt the table without its triggers. The settings are kept.
-        migrations.RunPython(lambda *_: fence.call("fence_protect", "runs_run", "runs", '["id"]'))]
+        migrations.RunPython(lambda *_: fence.call("fence_override", "runs_run"),
+                             migrations.RunPython.noop),
+        migrations.AlterField("Run", "words", models.IntegerField(default=0))]
