@@ -96,6 +96,7 @@ ErrorData* catch_error(Acquire acquire_lock) {
   ResourceOwner owner = CurrentResourceOwner;
   ErrorData* volatile error = nullptr;
   BeginInternalSubTransaction(nullptr);
+  MemoryContextSwitchTo(memory);  // The subtransaction's own would outlast it, once it is used.
   PG_TRY();
   {
     acquire_lock();
