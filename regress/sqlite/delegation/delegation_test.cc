@@ -29,6 +29,7 @@ TEST_F(Delegations, R10_a_renewal_has_a_greater_token_and_a_later_deadline) {
 }
 
 TEST_F(Delegations, a_release_writes_only_its_row_and_the_index_of_holders) {
+  ASSERT_OK(db, "PRAGMA journal_mode = WAL");
   const std::string granted = token(grant('a'));
   ASSERT_OK(db, "PRAGMA wal_checkpoint(TRUNCATE)");
   EXPECT_EQ(db.value(release_lock('a', granted)), "1");
