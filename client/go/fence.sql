@@ -279,25 +279,22 @@ BEGIN
       = (pg_current_xact_id_if_assigned(), ns COLLATE "C", pending_trim.key COLLATE "C"));
 END $$;
 
-IF old_version < '{0,8,0}' THEN
+IF old_version < '{0,2,0}' THEN
 -- Each record with the range of its log. A trim or delete skips the rows that a paused predecessor
 -- has locked, so an entry exists only if its epoch is above buried and its idx above trimmed.
 CREATE OR REPLACE VIEW fence_internal.log AS
 SELECT r.namespace, r.key, r.epoch, r.writer, r.deleted_at, r.buried, t.trimmed,
   coalesce((
-      SELECT e.idx FROM fence_internal.entry AS e
+      SELECT max(e.idx) FROM fence_internal.entry AS e
       WHERE (e.namespace, e.key) = (r.namespace, r.key) AND e.epoch > r.buried
-        AND e.idx > t.trimmed
-      ORDER BY e.idx DESC LIMIT 1),  -- If most logs are short, max() would read this one whole.
+        AND e.idx > t.trimmed),
     t.trimmed) AS last
 FROM fence_internal.record AS r,
   LATERAL (SELECT greatest(r.trimmed,
       CASE WHEN pg_current_xact_id_if_assigned() IS NOT NULL
         THEN fence_internal.pending_trim(r.namespace, r.key) END)
     OFFSET 0) AS t(trimmed);
-END IF;
 
-IF old_version < '{0,2,0}' THEN
 -- It has the record's namespace, so that a view checks the grant once for a key and not for each
 -- entry.
 CREATE OR REPLACE VIEW fence_internal.log_entry AS
@@ -2400,13 +2397,26 @@ BEGIN
   END IF;
 END $$;
 
+-- These columns of the view log. If most logs are short, its max() reads a long one whole.
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.log_range(me fence_internal.claimant, OUT trimmed bigint,
+  OUT last bigint) LANGUAGE plpgsql AS $$
+BEGIN
+  SELECT l.trimmed,
+    coalesce((
+        SELECT e.idx FROM fence_internal.entry AS e
+        WHERE (e.namespace, e.key) = (me.ns, me.key) AND e.epoch > l.buried AND e.idx > l.trimmed
+        ORDER BY e.idx DESC LIMIT 1),
+      l.trimmed)
+  INTO trimmed, last FROM fence_internal.log AS l WHERE (l.namespace, l.key) = (me.ns, me.key);
+END $$;
+
 -- The last idx ever stored, or -1.
 -- [no search_path]
 CREATE OR REPLACE FUNCTION fence_internal.last_idx(me fence_internal.claimant)
 RETURNS bigint LANGUAGE plpgsql AS $$
 BEGIN
-  RETURN coalesce(
-    (SELECT l.last FROM fence_internal.log AS l WHERE (l.namespace, l.key) = (me.ns, me.key)), -1);
+  RETURN coalesce((fence_internal.log_range(me)).last, -1);
 END $$;
 
 -- The same without reading the record again. Only under the exclusive lock, which keeps a trim from
@@ -4554,8 +4564,7 @@ BEGIN
     PERFORM fence_internal.check_isolation(me, 'check expected_last of %1$s'),
       fence_internal.lock_owner(me);
   END IF;
-  SELECT l.trimmed, l.last INTO log FROM fence_internal.log AS l
-  WHERE (l.namespace, l.key) = (me.ns, me.key);
+  log := fence_internal.log_range(me);
   -- The index finds only this epoch's entries. Those of earlier owners end at the record's tail.
   INSERT INTO fence_internal.entry
   SELECT b.idx, me.epoch, me.ns, me.key, b.payload FROM unnest(idxs, payloads) AS b(idx, payload)
@@ -4836,8 +4845,8 @@ BEGIN
     'out_of_range: through_idx must be an integer from 0 to 9223372036854775807',
     'pass the highest idx to trim, from 0 to 9223372036854775807'], me.ns, me.key),
     fence_internal.admit(me, 'write'), fence_internal.own(me), fence_internal.lock_owner(me);
-  SELECT least(through_idx, l.last) INTO reached FROM fence_internal.log AS l
-  WHERE (l.namespace, l.key) = (me.ns, me.key) AND least(through_idx, l.last) > l.trimmed;
+  SELECT least(through_idx, l.last) INTO reached FROM fence_internal.log_range(me) AS l
+  WHERE least(through_idx, l.last) > l.trimmed;
   IF NOT FOUND THEN
     PERFORM fence_internal.commit_like_a_write();
     RETURN 0;
@@ -7570,6 +7579,7 @@ DECLARE
     'fence.fence_campaign(text, text, text, bigint, text)',
     'fence.fence_depose(text, text, bigint)',
     'fence_internal.replace_assertion(fence_internal.claimant)',
+    'fence_internal.log_range(fence_internal.claimant)',
     'fence_internal.last_idx(fence_internal.claimant)',
     'fence_internal.log_end(fence_internal.record)',
     'fence_internal.show_claim()',

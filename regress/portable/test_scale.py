@@ -38,7 +38,6 @@ CALLS = {
     "remove": [f"SELECT fenced_remove({OWN}, 'v')"],
     "release": [f"SELECT fence_release({OWN})"],
     "claim": [f"SELECT oplog_metadata_upsert({N}, 'k', %(epoch)s::bigint + 1, '{owner(1)}')"],
-    "lock": ["BEGIN", f"SELECT fence_lock({N}, 'k')", "COMMIT"],
     "claim of a new key": [f"SELECT oplog_metadata_upsert({N}, %(new)s, 1, '{owner(1)}')"],
     "delete": [f"SELECT fenced_delete({N}, %(new)s, 1, '{owner(1)}')"],
 }

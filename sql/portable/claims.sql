@@ -43,13 +43,26 @@ BEGIN
   END IF;
 END $$;
 
+-- These columns of the view log. If most logs are short, its max() reads a long one whole.
+-- [no search_path]
+CREATE FUNCTION fence_internal.log_range(me fence_internal.claimant, OUT trimmed bigint,
+  OUT last bigint) LANGUAGE plpgsql AS $$
+BEGIN
+  SELECT l.trimmed,
+    coalesce((
+        SELECT e.idx FROM fence_internal.entry AS e
+        WHERE (e.namespace, e.key) = (me.ns, me.key) AND e.epoch > l.buried AND e.idx > l.trimmed
+        ORDER BY e.idx DESC LIMIT 1),
+      l.trimmed)
+  INTO trimmed, last FROM fence_internal.log AS l WHERE (l.namespace, l.key) = (me.ns, me.key);
+END $$;
+
 -- The last idx ever stored, or -1.
 -- [no search_path]
 CREATE FUNCTION fence_internal.last_idx(me fence_internal.claimant)
 RETURNS bigint LANGUAGE plpgsql AS $$
 BEGIN
-  RETURN coalesce(
-    (SELECT l.last FROM fence_internal.log AS l WHERE (l.namespace, l.key) = (me.ns, me.key)), -1);
+  RETURN coalesce((fence_internal.log_range(me)).last, -1);
 END $$;
 
 -- The same without reading the record again. Only under the exclusive lock, which keeps a trim from

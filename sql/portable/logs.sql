@@ -14,8 +14,7 @@ BEGIN
     PERFORM fence_internal.check_isolation(me, 'check expected_last of %1$s'),
       fence_internal.lock_owner(me);
   END IF;
-  SELECT l.trimmed, l.last INTO log FROM fence_internal.log AS l
-  WHERE (l.namespace, l.key) = (me.ns, me.key);
+  log := fence_internal.log_range(me);
   -- The index finds only this epoch's entries. Those of earlier owners end at the record's tail.
   INSERT INTO fence_internal.entry
   SELECT b.idx, me.epoch, me.ns, me.key, b.payload FROM unnest(idxs, payloads) AS b(idx, payload)
@@ -248,8 +247,8 @@ DECLARE
 BEGIN
   PERFORM fence_internal.require(through_idx >= 0, @bad_through, me.ns, me.key),
     fence_internal.admit(me, 'write'), fence_internal.own(me), fence_internal.lock_owner(me);
-  SELECT least(through_idx, l.last) INTO reached FROM fence_internal.log AS l
-  WHERE (l.namespace, l.key) = (me.ns, me.key) AND least(through_idx, l.last) > l.trimmed;
+  SELECT least(through_idx, l.last) INTO reached FROM fence_internal.log_range(me) AS l
+  WHERE least(through_idx, l.last) > l.trimmed;
   IF NOT FOUND THEN
     PERFORM fence_internal.commit_like_a_write();
     RETURN 0;

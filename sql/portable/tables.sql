@@ -132,10 +132,9 @@ END $$;
 CREATE VIEW fence_internal.log AS
 SELECT r.namespace, r.key, r.epoch, r.writer, r.deleted_at, r.buried, t.trimmed,
   coalesce((
-      SELECT e.idx FROM fence_internal.entry AS e
+      SELECT max(e.idx) FROM fence_internal.entry AS e
       WHERE (e.namespace, e.key) = (r.namespace, r.key) AND e.epoch > r.buried
-        AND e.idx > t.trimmed
-      ORDER BY e.idx DESC LIMIT 1),  -- If most logs are short, max() would read this one whole.
+        AND e.idx > t.trimmed),
     t.trimmed) AS last
 FROM fence_internal.record AS r,
   LATERAL (SELECT greatest(r.trimmed,
