@@ -16,7 +16,8 @@ from psycopg_pool import ConnectionPool
 FENCED = os.environ.get("FENCE") != "off"
 
 pool: ConnectionPool[psycopg.Connection[DictRow]] = ConnectionPool(
-    kwargs={"autocommit": True, "row_factory": dict_row}, open=False)
+    kwargs={"autocommit": True, "row_factory": dict_row}, open=False,
+    check=ConnectionPool.check_connection)  # The wait for the key can outlast a restart.
 if FENCED:
     fencedb.follow_owner(pool)
 checkpointer = PostgresSaver(pool)

@@ -27,5 +27,8 @@ async function handle([job]) {
   }
 }
 
+// pg-boss does not await its record of a failure, so an outage would end the process.
+process.on('unhandledRejection', console.error);
+
 const boss = new PgBoss({ maintenanceIntervalSeconds: 1 }).on('error', console.error);
 boss.start().then(() => boss.work('invoices', { pollingIntervalSeconds: 0.5 }, handle));
