@@ -241,7 +241,7 @@ func askServer(ctx context.Context, conn *sql.Conn) (found server, err error) {
 	err = conn.QueryRowContext(ctx, found.onPrimary("SELECT current_setting('transaction_read_only'),"+
 		" current_setting('default_transaction_isolation'),"+
 		" concat(host(inet_server_addr())), concat(inet_server_port()), ("+isDistributed+"),"+
-		" current_user::text")).
+		" concat(current_user)")).
 		Scan(&readOnly, &isolation, &address, &port, &found.distributed, &found.role)
 	if err != nil && strings.Contains(err.Error(), `near "SHARE": syntax error`) {
 		return server{sqlite: true, readCommitted: true}, nil
