@@ -154,7 +154,7 @@ def test_the_unit_tests_pass_without_migrations(project):
     project.edit("SECRET_KEY", "MIGRATION_MODULES = {'shop': None}\nSECRET_KEY")
 
     assert "Ran 2 tests" in project.run("django", "test", "shop.tests.SettleTest", user=INSTALLER)
-    assert f"not in this database, '{project.database}'" in shell(
+    assert f"installed in this database, '{project.database}'" in shell(
         project, "from shop.tasks import report; report()", status=1)
 
 
