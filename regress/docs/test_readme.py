@@ -223,7 +223,8 @@ def test_the_guides_takeover_frees_the_rows_of_a_paused_owner(edition):
     guide = (transcript.TOP / "docs/guide/oplog.md").read_text(encoding="utf-8")
     steps = guide.partition("## Taking over a log\n\n")[2].partition("\n\n")[0]
     old, new = (f"'services', 'k', {epoch}, '{uuid.uuid4()}'" for epoch in (1, 2))
-    arguments = {"oplog_read": "'services', 'k'", "fenced_append": f"{new}, 1, 'new'"}
+    arguments = {"oplog_read": "'services', 'k'", "fenced_append": f"{new}, 1, 'new'",
+                 "fenced_append_text": f"{new}, 1, 'new'"}
     with server_after(CHECKLIST, edition) as server:
         server.sql("CREATE TABLE total AS SELECT 0 AS n; GRANT SELECT, UPDATE ON total TO app")
         with (contextlib.closing(server.connect(user=APP)) as paused,

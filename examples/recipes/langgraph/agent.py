@@ -15,9 +15,10 @@ from psycopg_pool import ConnectionPool
 
 FENCED = os.environ.get("FENCE") != "off"
 
+# The wait for the key can outlast a restart, so the pool checks its connections (psycopg_pool 3.2).
 pool: ConnectionPool[psycopg.Connection[DictRow]] = ConnectionPool(
     kwargs={"autocommit": True, "row_factory": dict_row}, open=False,
-    check=ConnectionPool.check_connection)  # The wait for the key can outlast a restart.
+    check=ConnectionPool.check_connection)  # type: ignore[attr-defined]
 if FENCED:
     fencedb.follow_owner(pool)
 checkpointer = PostgresSaver(pool)
