@@ -2397,7 +2397,8 @@ BEGIN
   END IF;
 END $$;
 
--- These columns of the view log. If most logs are short, its max() reads a long one whole.
+-- Returns the same trimmed and last as the view log. If most logs are short, the planner computes
+-- that view's max() by reading a long log whole, and an upgrade must not replace the view.
 -- [no search_path]
 CREATE OR REPLACE FUNCTION fence_internal.log_range(me fence_internal.claimant, OUT trimmed bigint,
   OUT last bigint) LANGUAGE plpgsql AS $$
