@@ -61,8 +61,7 @@ void explain_busy_table(const Refusal*) {
   if (geterrcode() == ERRCODE_LOCK_NOT_AVAILABLE) {
     errhint(
         "repeat the call when the transactions that use the table have ended, or raise "
-        "lock_timeout "
-        "to wait longer");
+        "lock_timeout to wait longer");
   }
 }
 

@@ -275,3 +275,29 @@ def test_the_children_of_a_connected_session_own_their_keys_and_retry_a_busy_one
     wait_until(lambda: worker.said().count("succeeded") == 3)
     assert project.rows("SELECT settled FROM shop_order") == [(True,), (True,)]
     check_sweep("docs/guide/django.md", "orders", project.db)
+
+
+def test_celery_repeats_a_task_through_an_outage(project):
+    follow_guide(project)
+    migrate(project)
+    project.edit("default_retry_delay=10", "default_retry_delay=0.1")
+    project.db.execute("INSERT INTO shop_order VALUES (1, false)")
+    worker = start_worker(project, "all")
+    settle(project, "all", 1)
+    child = project.wait_for_quote()
+
+    project.server.stop()
+    try:
+        project.answer_quote(child, 100)
+        worker.wait_until_it_says("Retry in 0.1s: OperationalError")
+        deliver(project)
+        worker.wait_until_it_says("Retry in 0.1s: ConnectionLost")
+    finally:
+        project.server.start()
+    project.server.sql("SELECT fence.fence_depose('orders', 1)", project.database)
+    project.quotes.pop().unlink()
+    deliver(project)
+    project.answer_quote(project.wait_for_quote(), 150)
+
+    worker.wait_until_it_says("succeeded")
+    assert project.server.sql("SELECT cents FROM shop_invoice", project.database) == "150"

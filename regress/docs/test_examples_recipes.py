@@ -1,20 +1,16 @@
 """examples/recipes: a frozen worker overwrites what was stored meanwhile, unless Fence is on."""
-import contextlib
 import functools
 import importlib.util
-import os
 import random
 import re
-import sqlite3
 import sys
 import time
 
-import fenced_file
 import psycopg
 import pytest
 import transcript
-import variant
 from docs.guide_project import START_UP
+from docs.recipes import PAGE, RECIPES, finish
 from docs.sweeping import check_sweep
 from go_programs import application
 from node_modules import node_path
@@ -22,12 +18,8 @@ from program import LONGEST, wait_until
 
 pytestmark = pytest.mark.long
 
-RECIPES = variant.TOP / "examples/recipes"
-PAGE = RECIPES / "README.md"
-DJANGO = RECIPES / "django_runs"
 CHECKPOINTS = "checkpoints", "checkpoint_blobs", "checkpoint_writes"
 SPEND_50 = "INSERT INTO purchase(customer, cents) VALUES (7, 50)"
-LOGGED = re.compile(r"FenceWarning|--trace-warnings|(lost|waiting for) key ")
 # With FENCE=off, a case proves that the one with Fence can fail.
 off = functools.partial(pytest.param, "off", marks=pytest.mark.long("mutants"))
 both_ways = pytest.mark.parametrize("fence, cents", [off(100), ("on", 150)])
@@ -63,12 +55,6 @@ def runner(page_server, start, fence, built):
             command = [sys.executable]
         return start(*command, RECIPES / name, *words, environment=variables, **options)
     return run
-
-
-def finish(program, status=0):
-    """Returns its last line. It ignores what the client logs, which may come at any time."""
-    assert program.process.wait(START_UP) == status
-    return "".join([line for line in program.said().splitlines() if not LOGGED.search(line)][-1:])
 
 
 def freeze_after_its_read(db, start_worker, table="purchase"):
@@ -130,6 +116,21 @@ def test_langgraph(db, run, fence, language):
     assert answer(ask("Thanks"), "Bye") == f"{kept} | Thanks | Bye"
 
 
+@pytest.mark.newest
+@pytest.mark.parametrize("fence", ["on"])
+def test_langgraph_waits_for_its_key_through_a_restart(page_server, run):
+    finish(run("langgraph/agent.py", "--setup"))
+    page_server.sql("SELECT fence.fence_acquire('threads', 'trip', 60000)")
+    agent = run("langgraph/agent.py", "trip", "Book it", takes_orders=True)
+    agent.order("Booked")
+    wait_until(lambda: page_server.sql("SELECT 1 FROM fence.fence_leases WHERE waiters = 1"),
+               START_UP)
+    page_server.restart()
+    page_server.sql("SELECT fence.fence_depose('threads', 'trip')")
+
+    assert finish(agent) == "Book it | Booked"
+
+
 @both_ways
 def test_pg_boss(db, run, fence, cents):
     finish(run("pg_boss/setup.js"))
@@ -158,6 +159,22 @@ def test_pg_boss_repeats_a_job_whose_worker_was_refused(db, run):
         "SELECT 1 FROM pgboss.job WHERE name = 'invoices' AND state = 'completed'").fetchone())
     assert db.execute("SELECT cents FROM invoice").fetchall() == [(150,)]
     check_sweep(PAGE, "invoices", db)
+
+
+@pytest.mark.parametrize("fence", ["on"])
+def test_pg_boss_outlives_a_job_that_fails_in_an_outage(page_server, db, run):
+    finish(run("pg_boss/setup.js"))
+    worker = freeze_after_its_read(db, lambda: run("pg_boss/worker.js"))
+    page_server.stop()
+    worker.thaw()
+    try:
+        worker.wait_until_it_says("Manager.fail")  # pg-boss could not record the failure
+    finally:
+        page_server.start()
+    page_server.sql("UPDATE pgboss.job SET started_on = started_on - expire_in;"
+                    "SELECT fence.fence_depose(namespace, key) FROM fence.fence_leases")
+
+    worker.wait_until_it_says("billed 100")
 
 
 def depose_at_random(db):
@@ -291,131 +308,3 @@ def test_a_scheduled_job_on_three_hosts(db, run, fees):
         "charged", "charged", "already charged"]
     assert fees_taken() == fees + 2
     check_sweep(PAGE, "billing", db)
-
-
-class DjangoProject:
-    """The Django recipe on an empty database. `db` is an administrator's connection to it."""
-
-    def __init__(self, start, db, variables):
-        self.start, self.db = start, db
-        self.variables = {**variables, **transcript.packages()}
-
-    def manage(self, role, *words):
-        return self.start(sys.executable, DJANGO / "manage.py", *words,
-                          environment={**self.variables, "PGUSER": role})
-
-    def request(self, path):
-        post = f"django.test.Client().post('{path}', HTTP_HOST='localhost')"
-        return self.manage("runs_app", "shell", "--verbosity", "0", "-c",
-                           f"import django.test; print({post}.content.decode())")
-
-    def runs(self):
-        return self.db.execute("SELECT state, words FROM runs_run ORDER BY id").fetchall()
-
-
-@pytest.fixture(name="project", params=["extension", "SQL edition", "SQLite"])
-def django_project(request, start, tmp_path):
-    if not all(map(importlib.util.find_spec, ("django", "psycopg2"))):
-        pytest.skip("Django or psycopg2 is not installed; run `scripts/deps drivers`")
-    if request.param == "SQLite":
-        path = tmp_path / "runs.db"
-        with contextlib.closing(fenced_file.connect(path, isolation_level=None)) as db:
-            yield DjangoProject(start, db, {"SQLITE": str(path)})
-        return
-    server = request.getfixturevalue("page_server")
-
-    def run_script(path, *options):
-        server.output([server.bindir / "psql", "-Xq", "-v", "ON_ERROR_STOP=1", *options,
-                       "-f", path], env=server.environment())
-
-    if request.param == "SQL edition":
-        server.sql("DROP EXTENSION fence; DROP SCHEMA IF EXISTS fence, fence_internal;"
-                   " CREATE ROLE installer LOGIN; GRANT CREATE ON DATABASE fence TO installer")
-        run_script(variant.built("fence.sql"), "-U", "installer")
-    run_script(DJANGO / "setup.sql")
-    with server.connect(options="-c search_path=public,fence") as db:
-        yield DjangoProject(start, db, server.variables())
-    for name in server.sql("SELECT datname FROM pg_database WHERE datname ~ '^test'").split():
-        server.sql(f"DROP DATABASE {name} WITH (FORCE)")
-
-
-@pytest.mark.newest(also="debian")
-def test_djangos_own_suite_passes(project):
-    for options in [[]] if "SQLITE" in project.variables else [[], ["--parallel", "2"]]:
-        finish(suite := project.manage("runs_owner", "test", "runs", *options))
-        assert "Ran 9 tests" in suite.said()
-        assert suite.said().count("Cloning test database") == len(options)
-
-
-def open_once_it_is_read(fifo):
-    def attempt():
-        with contextlib.suppress(OSError):  # ENXIO while it has no reader
-            return os.fdopen(os.open(fifo, os.O_WRONLY | os.O_NONBLOCK), "w")
-    return wait_until(attempt)
-
-
-def cancel_the_run_of_a_frozen_worker(project, document, in_a_request=False):
-    """Returns what the worker says after it resumes, and the run's row."""
-    os.mkfifo(document)
-    project.db.execute(f"INSERT INTO runs_document VALUES (1, '{document}')")
-    assert finish(project.request("/documents/1/queue")) == '{"run": 1}'
-    worker = (project.request("/runs/1/finish") if in_a_request
-              else project.manage("runs_app", "work"))
-    with open_once_it_is_read(document) as text:
-        worker.freeze()
-        text.write("one two three")
-    assert finish(project.request("/runs/1/cancel")) == '{"cancelled": true}'
-    worker.thaw()
-    return finish(worker), project.runs()[-1]
-
-
-@pytest.mark.newest(also="debian")
-def test_django_migrates_rows_and_then_a_cancelled_run_stays_cancelled(project, tmp_path):
-    finish(project.manage("runs_owner", "migrate", "runs", "0002"))
-    # Negative IDs leave 1 for the next rows, with or without a sequence.
-    project.db.execute("INSERT INTO runs_document VALUES (-1, 'report.txt')")
-    project.db.execute("INSERT INTO runs_run(id, document_id, note, state, words)"
-                       " VALUES (-3, -1, '', 'finished', 7), (-2, -1, '', 'cancelled', NULL)")
-    finish(project.manage("runs_owner", "migrate"))
-
-    assert project.runs() == [("done", 7), ("cancelled", 0)]
-    project.db.execute("UPDATE runs_run SET note = 'anyone may write this'")
-    with pytest.raises((psycopg.Error, sqlite3.Error), match="not_asserted"):
-        project.db.execute("UPDATE runs_run SET words = 1")
-    assert cancel_the_run_of_a_frozen_worker(project, tmp_path / "document") == (
-        "run 1: refused with ZF003", ("cancelled", 0))
-    check_sweep(PAGE, "runs", project.db)
-
-
-@pytest.mark.parametrize("project", ["SQLite"], indirect=True)
-@pytest.mark.newest(also="debian")
-def test_django_rebuilds_the_table_forwards_and_backwards(project, tmp_path):
-    finish(project.manage("runs_owner", "migrate", "runs", "0001"))  # the file has no Fence yet
-    for target in "0004", "0003":
-        finish(project.manage("runs_owner", "migrate", "runs", target))
-        assert project.db.execute("SELECT fence_repair()").fetchall() == [(0,)]
-    assert cancel_the_run_of_a_frozen_worker(project, tmp_path / "document") == (
-        "run 1: refused with ZF003", ("cancelled", 0))
-    project.db.execute("DROP TABLE runs_run")
-    assert "no longer exists" in finish(project.manage("runs_owner", "migrate", "runs", "0003"), 1)
-
-
-@pytest.mark.parametrize("project", ["SQLite"], indirect=True)
-@pytest.mark.long("mutants")
-def test_django_without_fence_overwrites_the_cancellation(project, tmp_path):
-    project.variables["FENCE"] = "off"
-    finish(project.manage("runs_owner", "migrate"))
-    assert cancel_the_run_of_a_frozen_worker(project, tmp_path / "document") == (
-        "run 1: done", ("done", 3))
-
-
-@pytest.mark.parametrize("project, fence, outcome", [
-    pytest.param("extension", "off", ('{"state": "done"}', ("done", 3)),
-                 marks=pytest.mark.long("mutants")),
-    pytest.param("extension", "on", ('{"refused": "ZF003"}', ("cancelled", 0)),
-                 marks=pytest.mark.newest(also="debian")),
-    ("SQL edition", "on", ('{"refused": "ZF003"}', ("cancelled", 0)))], indirect=["project"])
-def test_django_cancels_a_frozen_atomic_request(project, tmp_path, fence, outcome):
-    project.variables["FENCE"] = fence
-    finish(project.manage("runs_owner", "migrate"))
-    assert cancel_the_run_of_a_frozen_worker(project, tmp_path / "document", True) == outcome

@@ -65,6 +65,9 @@ def test_the_results_are_those_shown(page, engine, request, tmp_path):
     pytest.param(page, id=page.name) for page in transcript.PAGES
     if page.parent.name == "guide" and statements(page, "PostgreSQL")])
 def test_a_guide_can_be_pasted_into_psql(page, page_server):
+    """The reader has other keys already, such as the README's record lock."""
+    page_server.sql("SELECT fence.delegation_grant('accounts', '42', gen_random_uuid(), 60000, 0)")
+    page_server.sql("SELECT fence.fence_acquire('other', 'key', 60000)")
     pasted = "".join(body for language, body in transcript.BLOCK.findall(page.read_text("utf-8"))
                      if language == "sql" and not body.startswith("-- SQLite"))
     done = subprocess.run(

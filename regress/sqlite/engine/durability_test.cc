@@ -157,7 +157,9 @@ TEST_P(Durability, a_power_cut_undoes_no_lease_and_no_committed_claim_of_a_trans
 
 TEST_P(Durability, a_change_of_protection_is_flushed_as_a_claim_is) {
   for (const std::string call :
-       {"SELECT fence_protect('note', 'n', '[]', 'k')", "SELECT fence_protect_mode('note', 'warn')",
+       {"SELECT fence_protect('note', 'n', '[]', 'k')",
+        "DROP TRIGGER fence_p_note_update; SELECT fence_repair()",
+        "SELECT fence_protect_mode('note', 'warn')",
         "SELECT fence_protect_columns('note', '[]', 'anyone')", "SELECT fence_unprotect('note')"}) {
     for (const std::string& statement : {"BEGIN;" + call + "; COMMIT", call}) {
       SCOPED_TRACE(statement);
