@@ -1,10 +1,11 @@
 """The counters in Python and for Node: one is frozen between its read and its write."""
+import time
 from contextlib import closing
 
 import pytest
 from docs import example_stage
 from docs import sqlite_stage
-from program import LONGEST
+from program import LONGEST, wait_until
 
 pytestmark = pytest.mark.long
 
@@ -12,7 +13,10 @@ pytestmark = pytest.mark.long
 def check_no_update_is_lost(stage, counter):
     frozen = counter(stop=("after", 3, "SELECT n FROM counter"))
     frozen.wait_until_stopped()
-    assert [other.process.wait(LONGEST) for other in [counter(), counter()]] == [0, 0]
+    paused_at, first_waiter = time.monotonic(), counter()
+    wait_until(lambda: stage.ask("SELECT n FROM counter") != [(2,)])
+    assert time.monotonic() - paused_at > 4, "holders that are only slow would revoke each other"
+    assert [other.process.wait(LONGEST) for other in [first_waiter, counter()]] == [0, 0]
     frozen.thaw()
     assert frozen.process.wait(LONGEST) == 0
     assert frozen.said().endswith("lost the lock: nothing was stored\ncounted 50\n")

@@ -160,6 +160,17 @@ def test_epochs_that_are_in_the_way_are_passed(stage):
         ("above", 51), ("beside", 1), ("deleted", 1)]
 
 
+def test_a_worker_starts_while_the_file_is_locked(tmp_path):
+    with contextlib.closing(OnSqlite(tmp_path)) as stage:
+        first = stage.start_worker("first")
+        first.wait_until_it_says("first owns 64 shards")
+        stage.ask("BEGIN IMMEDIATE")
+        second = stage.start_worker("second")
+        wait_until(lambda: first.said().count("the file is busy") >= 3)
+        stage.ask("ROLLBACK")
+        second.wait_until_it_says("second owns")
+
+
 # ---- the README --------------------------------------------------------------------------
 
 class Reader:

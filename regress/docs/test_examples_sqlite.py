@@ -7,6 +7,7 @@ for, and finishes first. Never both.
 """
 import random
 import re
+import signal
 import time
 
 import pytest
@@ -302,6 +303,17 @@ def test_a_leader_that_is_frozen_in_its_transaction_is_waited_for(service, point
     second.wait_until_it_says("second leads, term ")
     wait_until(lambda: max(terms(service)) >= 2)
     assert terms(service) == sorted(terms(service))
+
+
+def test_ctrl_c_ends_a_leader_while_the_file_is_locked(service):
+    # A run in the background ignores SIGINT, and the leader would inherit that.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    first = start_scheduler(service, "first")
+    wait_until(lambda: terms(service))
+    service.ask("BEGIN IMMEDIATE")
+    first.process.send_signal(signal.SIGINT)
+    wait_until(lambda: first.process.poll() is not None)
+    service.ask("ROLLBACK")
 
 
 @pytest.mark.parametrize("point", LEADER_INSIDE)

@@ -5,7 +5,8 @@
 
 Something outside decides which process has which accounts, and starts another one for the
 accounts of one that seems dead. If that one was only paused it wakes up with balances that are
-not true any more: it is refused, whatever it was about to write, and ends with exit status 3.
+not true any more: it is refused, whatever it was about to write, and ends with exit status 3,
+or 1 if it was evicted.
 """
 import sys
 import time

@@ -3,6 +3,8 @@
 
 PRAGMA journal_mode = WAL;
 SELECT fence_install();
+-- Holders would revoke each other for ever if they needed longer than this from grant to commit.
+SELECT fence_config('recall_grace', 5000);
 
 CREATE TABLE counter (name text PRIMARY KEY, n bigint NOT NULL);
 INSERT INTO counter VALUES ('hits', 0);

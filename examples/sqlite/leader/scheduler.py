@@ -38,7 +38,8 @@ def lead(db: sqlite3.Connection, name: str, lease_ms: int, term: int, writer: st
             raise
         print(f"{name}: term {term} is over:", str(error).partition(";")[0], flush=True)
     finally:
-        db.execute("SELECT fence_release(?, ?, ?, ?)", me).fetchall()
+        with contextlib.suppress(sqlite3.OperationalError):  # A busy file must not hide Ctrl-C.
+            db.execute("SELECT fence_release(?, ?, ?, ?)", me).fetchall()
 
 
 def serve(name: str, path: str, lease_ms: int) -> None:

@@ -135,11 +135,12 @@ def main():
     parser.add_argument("address")
     parser.add_argument("file")
     options = parser.parse_args()
-    db = sqlite3.connect(options.file, timeout=1, isolation_level=None)
+    db = sqlite3.connect(options.file, timeout=60, isolation_level=None)
     db.enable_load_extension(True)
     db.load_extension(FENCE)
     db.execute(CREATE, [round(options.lease * 1000)]).fetchall()
     db.execute(BIND).fetchall()
+    db.execute("PRAGMA busy_timeout = 1000")  # From here on, a busy file is reported and retried.
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # as Ctrl-C
     Worker(db, options.address).serve()
 
