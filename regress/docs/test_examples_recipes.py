@@ -231,6 +231,13 @@ def test_river_stores_each_row_once_among_deposals(db, run, fence):
     check_sweep(PAGE, "charges", db)
 
 
+@pytest.mark.parametrize("fence", ["on"])
+def test_river_workers_start_together_on_a_new_database(run):
+    finish(run("river/setup.sql"))
+    for worker in [run("river/worker.go") for _ in range(4)]:
+        worker.wait_until_it_says("working")
+
+
 def bill_beside_a_frozen_run(db, bill, fence, table="purchase"):
     """Returns the invoices after a run that has read 100 cents resumes behind one that read 150."""
     first = freeze_after_its_read(db, bill, table)

@@ -253,14 +253,19 @@ def test_protected_tables_take_the_writes_of_the_job_the_leader_and_shedlock(db,
     assert not re.findall("may run unfenced|not refreshed|done-despite-failure", replica.said())
 
 
-def test_plain_jdbc_needs_only_the_core_and_the_driver(shop, provider, db):
+def test_plain_jdbc_needs_only_the_core_and_the_driver(shop, provider, db, start):
     provider.install(db.info.dbname)
     db.execute("CREATE TABLE invoice(cents bigint);" + "".join(PROTECTION))
     core, = shop.parent.glob("fence/client/java/core/target/*.jar")
     driver, = installed("jdbc").glob("postgresql-*.jar")
 
-    for expected in "ran", "skipped":
-        said = succeed("java", *QUICK_START, "-cp", f"{core}:{driver}", shop / "Nightly.java",
-                       env={**os.environ, "JDBC_URL": url_of(provider, db.info.dbname)})
-        assert expected in said.splitlines()
+    db.execute("SELECT fence.fence_acquire('app', 'billing', 600000)")
+    rivals = [start("java", *QUICK_START, "-cp", f"{core}:{driver}", shop / "Nightly.java",
+                    environment={"JDBC_URL": url_of(provider, db.info.dbname)}) for _ in range(2)]
+    wait_until(lambda: db.execute("SELECT 1 FROM fence.fence_leases WHERE waiters = 2").fetchone(),
+               START_UP)
+    db.execute("SELECT fence.fence_depose('app', 'billing')")
+
+    assert [rival.process.wait(START_UP) for rival in rivals] == [0, 0]
+    assert {"ran", "skipped"} <= {line for rival in rivals for line in rival.said().splitlines()}
     assert db.execute("TABLE invoice").fetchall() == [(100,)]

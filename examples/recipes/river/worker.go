@@ -82,7 +82,10 @@ func main() {
 	driver := riverpgxv5.New(pool)
 	migrator, err := rivermigrate.New(driver, nil)
 	check(err)
+	turn, err := session.Acquire(ctx, "charges", "migration") // Two at once would fail.
+	check(err)
 	_, err = migrator.Migrate(ctx, rivermigrate.DirectionUp, nil)
+	turn.Release()
 	check(err)
 
 	workers := river.NewWorkers()
