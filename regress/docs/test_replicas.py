@@ -50,8 +50,8 @@ def project_with_a_tick_each_second(request, server, tmp_path, tmp_path_factory)
         yield project
 
 
-def start_replica(project, lease="1h"):
-    return project.start(*SERVERS[project.guide], user=USER, LEASE=lease)
+def start_replica(project, lease="1h", **variables):
+    return project.start(*SERVERS[project.guide], user=USER, LEASE=lease, **variables)
 
 
 def wait_for_work(project, replica):
@@ -100,6 +100,18 @@ def test_the_other_replica_takes_over_and_no_tick_runs_twice(project):
     wait_for_tick(project, present_tick(project))
 
     assert project.rows("SELECT tick FROM sweep GROUP BY tick HAVING count(*) > 1") == []
+
+
+def test_a_replica_starts_in_an_outage_and_outlives_its_connections(project):
+    replica = start_replica(project, PGHOST="/proc/self/cwd/sockets")  # That path must be short.
+    wait_until(lambda: re.search("No such file|ENOENT", replica.said()), START_UP)
+    (project.folder / "sockets").symlink_to(project.server.folder)
+    wait_for_work(project, replica)
+
+    project.db.execute("""SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+        WHERE datname = current_database() AND pid <> pg_backend_pid() AND usename IS NOT NULL""")
+
+    wait_for_tick(project, present_tick(project) + 2)
 
 
 @pytest.mark.parametrize("project", ["django", "fastapi", "nestjs"], indirect=True)
