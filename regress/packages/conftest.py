@@ -15,7 +15,8 @@ from pgserver import TOP, Server
 def outside():
     """A folder outside the checkout, and an environment that does not lead back to it."""
     with tempfile.TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:
-        for name in ("BUILD", "PYTHONPATH", "NODE_PATH", "FENCE_EXTENSION", "FENCE_SQLITE"):
+        for name in ("BUILD", "PYTHONPATH", "NODE_PATH", "FENCE_EXTENSION", "FENCE_SQLITE",
+                     "FENCE_WERROR"):
             patch.delenv(name, raising=False)
         # The same files are compiled in several folders.
         patch.setenv("PATH", "/usr/lib/ccache", prepend=":")
