@@ -160,12 +160,12 @@ with session.every("app", "a", 1, work):
     wait_until(stage.notes)
     proxy.obey("refuse 57P03 the database system is starting up")
     proxy.obey("cut")
-    wait_until(lambda: "db_log_handler.py" in program.said())
+    program.wait_until_it_says("cannot use the database")  # Another warning can come before it.
     before = stage.notes()
     proxy.obey("admit")
 
     wait_until(lambda: len(stage.notes()) > len(before) + 1)
-    assert "cannot use the database" in program.said()
+    assert "db_log_handler.py" in program.said()
 
 
 # uWSGI imports this in its master, and then forks without telling Python.
