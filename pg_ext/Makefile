@@ -19,13 +19,16 @@ RELEASES := $(shell printf '%s\n' $(STORED) | sed -n 's/^fence--\(.*\)--.*/\1/p'
 UPDATES := $(RELEASES:%=fence--%--$(FENCE_VERSION).sql)
 MIGRATIONS := $(filter-out $(UPDATES),$(STORED))
 SCRIPT := fence--$(FENCE_VERSION).sql
+# Each release is installed by its own script. The server could make it from the first script and
+# the steps, but the default privileges of the installing role would then apply to Fence's objects.
+UNPACKED := $(filter-out $(STORED),$(RELEASES:%=fence--%.sql))
 
 $(if $(shell grep -Fx "default_version = '$(FENCE_VERSION)'" $(HERE)fence.control),,\
   $(error the version in fence.control is not $(FENCE_VERSION)))
 
 MODULE_big = fence
 EXTENSION = fence
-DATA_built = $(SCRIPT) $(MIGRATIONS) $(UPDATES)
+DATA_built = $(SCRIPT) $(MIGRATIONS) $(UPDATES) $(UNPACKED)
 OWN_OBJS := $(patsubst $(HERE)%.cc,%.o,$(sort $(shell find $(HERE) -name '*.cc')))
 OBJS = $(OWN_OBJS) $(FENCE_CORE)
 
@@ -95,6 +98,9 @@ $(MIGRATIONS): $(SQL_SOURCES)
 
 $(UPDATES): fence--%--$(FENCE_VERSION).sql: $(SQL_SOURCES)
 	$(FENCE_ROOT)/scripts/expand-sql sql/pg/update.sql '$(FENCE_WITHOUT)' $* >$@
+
+$(UNPACKED): fence--%.sql: $(TESTS)/fixtures/%.sql.gz
+	gzip -dc $< >$@
 
 # Beside the rest, for those who copy the extension by hand.
 all: $(CURDIR)/fence.control

@@ -45,44 +45,44 @@ function identity(statement) {
   return statement ~ /^CREATE (UNLOGGED )?(TABLE|TYPE) / ? object_of(statement) : essence(statement)
 }
 
-# Notes in "has" what a new installation of a release runs. The scripts of 0.3.0 and 0.4.0 also
-# hold older definitions, in steps that stand before and after that part.
-function read_release(release,    path, line, installs, sql, recent, statements, before, count,
-                      i) {
-  path = "migrations/portable/fence-" release ".sql"
-  while ((getline line < path) > 0 && line != "  IF upgrades THEN") {
-    if (line == "CREATE SCHEMA fence;") installs = 1
-    if (installs) recent = recent line "\n"
+# The last release's script also describes the earlier ones. Its guards say in which release each
+# statement last changed, and it lists the releases that it upgrades.
+function read_last_release(    line, sql, recent, last_release, statements, before, count, i,
+                           since) {
+  if (releases) return
+  while ((getline line < last_script) > 0) {
+    if (line ~ /^IF installed <> ALL /) releases = inside_braces(line)
+    recent = recent line "\n"
     if (length(recent) > 8000) { sql = sql recent; recent = "" }
   }
-  close(path)
+  close(last_script)
+  if (!releases) fail("migrations/portable must have the script of exactly one release")
+  last_release = last_script
+  gsub(/.*fence-|[.]sql$/, "", last_release)
+  if (last_release != version) releases = releases "," last_release
   count = split_statements(sql recent, "^(CREATE|COMMENT|ALTER) ", statements, before)
   for (i = 1; i <= count; i++) {
-    has[release, identity(statements[i])] = 1
-    if (before[i] ~ /[$]v[$]/) view_loop[release] = essence(before[i])
+    if (match(before[i], /IF old_version < '[{][0-9,]+[}]' THEN\n(--[^\n]*\n)*$/))
+      since = inside_braces(substr(before[i], RSTART))
+    unchanged_since[identity(statements[i])] = since
   }
 }
 
-# Up to 0.4.0, a loop made the public views from strings: ('NAME', $v$QUERY$v$).
-function is_in_release(statement, release,    row) {
-  row = statement = identity(statement)
-  if ((release, statement) in has) return 1
-  return sub(/^CREATEVIEWfence[.]/, "('", row) &&
-    sub(/WITH[(]security_barrier[)]ASSELECT[^(]*[(]/, "',$v$", row) &&
-    sub(/[)]ASshownWHERE.*/, "$v$)", row) && index(view_loop[release], row)
+function inside_braces(text,    part) {
+  split(text, part, /[{}]/)
+  return part[2]
 }
 
 # Functions and comments are always replaced. Replacing anything else waits for its users, so such
 # a statement runs only in a database that predates the release since which it has been unchanged.
-function layer(path,    earlier, last, statements, before, count, i, r, since, guard, sql, recent) {
-  last = split(releases, earlier, ",")
-  for (r = 1; r <= last; r++) read_release(earlier[r])
+function layer(path,    statements, before, count, i, since, guard, sql, recent) {
+  read_last_release()
   count = split_statements(expand(path), "^(CREATE|COMMENT|ALTER) ", statements, before)
   for (i = 1; i <= count + 1; i++) {
     since = ""
     if (i <= count && statements[i] !~ /^(CREATE FUNCTION|COMMENT) /) {
-      since = version
-      for (r = last; r && is_in_release(statements[i], earlier[r]); r--) since = earlier[r]
+      since = unchanged_since[identity(statements[i])]
+      if (!since) since = version
       gsub(/[.]/, ",", since)
     }
     # What stands between the statements, such as a DO block, always runs.

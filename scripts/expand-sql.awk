@@ -76,7 +76,10 @@ function define(name, text) {
 
 function expand_name(name,    text, code, i, c, quoted, count, sql) {
   if (name == "VERSION") return version
-  if (name == "RELEASES") return releases
+  if (name == "RELEASES") {
+    read_last_release()
+    return releases
+  }
   if (!(name in definition) || repeated[name]) fail("no single definition is named " name)
   text = definition[name]
   if (text !~ /Code::/) return text

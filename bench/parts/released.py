@@ -15,7 +15,8 @@ from stage import Stage
 from variants import CLAIM, OWNER, PAIR, batches, in_block
 from work import NAMESPACE, WRITER, Work, key_of
 
-RELEASE = "0.7.0"
+[SCRIPT] = Path(__file__).resolve().parents[2].glob("migrations/portable/fence-*.sql")
+RELEASE = SCRIPT.stem.removeprefix("fence-")
 # These calls are so long that few repeats give a steady count.
 REPEATS = 10
 KEYS = json.dumps([key_of(0)])
@@ -94,7 +95,7 @@ LOCKS = {
 
 class ReleasedStage(SqlStage):
     def script(self) -> Path:
-        return Path(__file__).resolve().parents[2] / f"migrations/portable/fence-{RELEASE}.sql"
+        return SCRIPT
 
 
 def count(kind: type[SqlStage], names: Iterable[str] = CASES, change: str = "") -> dict[str, float]:

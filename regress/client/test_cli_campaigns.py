@@ -12,7 +12,7 @@ from log_file import new_writer
 from pgserver import Server
 from places import AND_SQL_EDITION, NOT_ON_SQLITE, ON_POSTGRESQL, ON_SQLITE
 from replica import Replica
-from sql_edition import INSTALLER, SqlServer
+from sql_edition import INSTALLER, SqlServer, released_script
 
 HOUR = 3_600_000
 STEERING = "\x1b\x07\x7f\x9b\u061c\u200e\u200f\u2028\u202e\u2066"
@@ -169,8 +169,7 @@ def test_on_the_schema_of_0_2_0(engine, request, tmp_path, monkeypatch):
         server.sql(f"CREATE DATABASE old OWNER {INSTALLER if engine == 'sql' else 'postgres'}")
         request.addfinalizer(lambda: server.sql("DROP DATABASE old WITH (FORCE)"))
         if engine == "sql":
-            script = variant.TOP / "migrations/portable/fence-0.2.0.sql"
-            server.psql(INSTALLER, "-f", script, database="old")
+            server.psql(INSTALLER, "-f", released_script("0.2.0"), database="old")
             url, upgrade = server.url(user=INSTALLER, dbname="old"), "`fence install --edition sql`"
         else:
             server.sql("CREATE EXTENSION fence VERSION '0.2.0'", "old")

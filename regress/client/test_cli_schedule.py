@@ -11,7 +11,7 @@ from databases import one
 from log_file import new_writer
 from places import AND_SQL_EDITION, NOT_ON_SQLITE, ON_SQLITE
 from program import wait_until
-from sql_edition import INSTALLER
+from sql_edition import INSTALLER, released_script
 
 SCHEDULES = pytest.mark.parametrize("schedule", ["--tick=7", "--min-interval=1h"])
 TICKS = json.loads((variant.TOP / "regress/conformance/vectors/ticks.json").read_bytes())
@@ -189,8 +189,7 @@ def test_against_0_2_0(run, engine, request, tmp_path, monkeypatch):
         server.sql(f"CREATE DATABASE old OWNER {owner}")
         request.addfinalizer(lambda: server.sql("DROP DATABASE old WITH (FORCE)"))
         if engine == "sql":
-            script = variant.TOP / "migrations/portable/fence-0.2.0.sql"
-            server.psql(owner, "-f", script, database="old")
+            server.psql(owner, "-f", released_script("0.2.0"), database="old")
         else:
             server.sql("CREATE EXTENSION fence VERSION '0.2.0'", "old")
         url = server.url(user=owner, dbname="old")

@@ -15,12 +15,12 @@ from databases import answer, code_of, open_database
 from go_programs import newest_program
 from pghost import LOOPBACK, free_port
 from program import Program
-from sql_edition import APP, GRANTS, INSTALLER, SqlServer
+from sql_edition import APP, GRANTS, INSTALLER, SqlServer, released_script
 
 pytestmark = pytest.mark.long
 
 PAGE = (transcript.TOP / "docs/operations/schema-tools.md").read_text(encoding="utf-8")
-RELEASED = transcript.TOP / "migrations/portable/fence-0.5.0.sql"
+RELEASED = released_script("0.5.0")
 CURRENT = transcript.TOP / "fence.sql"
 PROTECT = """CREATE TABLE invoice(customer bigint NOT NULL, cents bigint);
 SELECT fence.fence_protect('invoice', 'invoices', '["customer"]');

@@ -35,7 +35,7 @@ def test_the_debian_packages_work_in_an_empty_debian(packages):
 def test_pgxn_installs_the_server_extension_and_nothing_else(from_pgxn, server):
     library, share = map(Path, run(PG_CONFIG, "--pkglibdir", "--sharedir", cwd="/").splitlines())
     files = ["fence.control", f"fence--{VERSION}.sql", *os.listdir(TOP / "migrations/pg"),
-             *(f"fence--{old}--{VERSION}.sql" for old in release.VERSIONS if old != VERSION)]
+             *(f"fence--{old}{to}.sql" for old in release.VERSIONS for to in ("", f"--{VERSION}"))]
     assert set(from_pgxn) == {library / "fence.so", *(share / "extension" / f for f in files)}
     assert server.sql("SELECT fence.fence_version()") == VERSION
 

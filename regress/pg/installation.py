@@ -1,6 +1,6 @@
 """Either edition, of this version or of a release, in an empty database of a SqlServer."""
-from pgserver import TOP, USER
-from sql_edition import INSTALLER
+from pgserver import USER
+from sql_edition import INSTALLER, released_script
 
 
 class Installation:
@@ -17,8 +17,8 @@ class Installation:
         if self.edition == "extension":
             self.run(USER, "CREATE EXTENSION fence" + (f" VERSION '{version}'" if version else ""))
         else:
-            script = TOP / f"migrations/portable/fence-{version}.sql"
-            self.run(INSTALLER, (script if version else self.server.script).read_text())
+            script = released_script(version) if version else self.server.script
+            self.run(INSTALLER, script.read_text())
 
     def upgrade(self):
         if self.edition == "extension":

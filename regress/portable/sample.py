@@ -10,10 +10,9 @@ from contextlib import contextmanager
 import psycopg
 import release
 from copies import outcome
-from pgserver import TOP
 from release import A, B
 from scene import wait_until
-from sql_edition import APP, GRANTS, INSTALLER
+from sql_edition import APP, GRANTS, INSTALLER, released_script
 
 RELEASES = release.VERSIONS[1:]  # 0.1.0 had no SQL edition
 SUPERUSER = "postgres"
@@ -105,7 +104,7 @@ def fence_objects(database, schemas="fence*"):
 
 
 def install_release(database, version):
-    assert database.psql(INSTALLER, TOP / f"migrations/portable/fence-{version}.sql") == ""
+    assert database.psql(INSTALLER, released_script(version)) == ""
     database.execute(INSTALLER, GRANTS)
     return database
 

@@ -9,7 +9,7 @@ import pytest
 from commands import make_variable
 from pgserver import TOP
 from portable.sample import RELEASES, fence_objects, new_database
-from sql_edition import GRANTS, INSTALLER
+from sql_edition import GRANTS, INSTALLER, released_script
 from variant import built
 
 FUNCTION = """-- [PUBLIC may execute]
@@ -74,6 +74,8 @@ def test_the_next_release_grows_only_by_what_it_adds(sql_server, tmp_path):
     sources, (version,) = Sources(tmp_path), make_variable("VERSION")
     frozen = shutil.copy(sql_server.script, tmp_path / f"migrations/portable/fence-{version}.sql")
     released = sql_server.script.read_text()
+    assert "the script of exactly one release" in sources.expand().stderr
+    (tmp_path / f"migrations/portable/fence-{RELEASES[-1]}.sql").unlink()
     assert sources.expand().stdout == released
 
     sources.replace("Makefile", f"VERSION := {version}", "VERSION := 0.10.0")
@@ -94,7 +96,7 @@ def test_the_next_release_grows_only_by_what_it_adds(sql_server, tmp_path):
     with new_database(sql_server, install=False) as new:
         assert new.psql(INSTALLER, tmp_path / "next.sql") == ""
         new.execute(INSTALLER, GRANTS)
-        for start in (TOP / f"migrations/portable/fence-{RELEASES[0]}.sql", frozen):
+        for start in (released_script(RELEASES[0]), frozen):
             with new_database(sql_server, install=False) as old:
                 assert old.psql(INSTALLER, start) == ""
                 old.execute(INSTALLER, GRANTS)

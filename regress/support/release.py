@@ -5,6 +5,7 @@ usage: PYTHONPATH=scripts release.py VERSION BUILD
 BUILD is a build of that release, made by `make all sql-edition`. See migrations/README.md.
 """
 import contextlib
+import itertools
 import json
 import lzma
 import re
@@ -89,6 +90,23 @@ def archived(version: str) -> str:
     """The release whose cluster stands for this one's: the latest up to it that has an archive."""
     return [one for one in VERSIONS[:VERSIONS.index(version) + 1]
             if (PG / f"{one}-pg15.tar.xz").exists()][-1]
+
+
+def catalog(server: Server, database: str, *options: str) -> list[str]:
+    """Every definition, comment and privilege, and which tables pg_dump includes. Only this mode
+    of pg_dump shows the members of an extension; the OIDs and counters in it are left out."""
+    dump: str = server.run("pg_dump", "--schema-only", "--binary-upgrade", *options, database)
+    noise = (r"--|\\|SET relfrozenxid|WHERE oid = '\d+'"
+             r"|SELECT pg_catalog.(setval|binary_upgrade_(set_next|create_empty))"
+             r"|.* SET \(pg_attver=")  # only a minor release older than the fixture's prints it
+    lines = [line for line in dump.splitlines() if not re.match(noise, line)]
+    # The order in which roles were granted a privilege means nothing.
+    runs = itertools.groupby(lines, lambda line: line.startswith("GRANT "))
+    dumped: list[str] = server.sql(
+        "SELECT extversion, relation::regclass::text, condition FROM pg_extension,"
+        " unnest(extconfig, extcondition) AS dumped(relation, condition)"
+        " WHERE extname = 'fence' ORDER BY 2", database).splitlines()
+    return [line for grants, run in runs for line in (sorted(run) if grants else run)] + dumped
 
 
 def sqlite_interface(connection: sqlite3.Connection) -> set[str]:

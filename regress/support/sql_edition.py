@@ -4,13 +4,15 @@
         psycopg.connect(server.dsn(user=APP))
 """
 import contextlib
+import gzip
 import itertools
+import os
 import re
 from pathlib import Path
 from typing import Any, Iterator
 
 from pghost import ServerError
-from pgserver import DATABASE, Server
+from pgserver import DATABASE, TOP, Server
 
 # Owns the database and installs Fence.
 INSTALLER = "installer"
@@ -29,6 +31,18 @@ LACKED = re.compile(r"""delegation\w* | executor\w* | home_\w+ | membership_\w+ 
     | fenced_publish | fence_(assert_shard | distribute | guard_ddl | namespace_set | policy_set
     | refusals | reset | stat | verify)""", re.VERBOSE)
 NUMBERS = itertools.count(1)
+
+
+def released_script(version: str) -> Path:
+    """The fence.sql of a release. Only the last one is stored as plain text."""
+    if (plain := Path(TOP, f"migrations/portable/fence-{version}.sql")).exists():
+        return plain
+    packed = Path(TOP, f"regress/portable/fixtures/{version}.sql.gz")
+    path = Path(TOP, "build/released", plain.name)
+    path.parent.mkdir(parents=True, exist_ok=True)
+    new = path.with_suffix(f".{os.getpid()}")  # Another test may be reading the script.
+    new.write_bytes(gzip.decompress(packed.read_bytes()))
+    return new.replace(path)
 
 
 def without_short_paths(*paths: str) -> str:

@@ -5,8 +5,8 @@ import contextlib
 import uuid
 from typing import Iterator
 
-from pgserver import DATABASE, TOP, Server
-from sql_edition import GRANTS, INSTALLER, SqlServer
+from pgserver import DATABASE, Server
+from sql_edition import GRANTS, INSTALLER, SqlServer, released_script
 
 TEMPLATES: dict[tuple[str, str], str] = {}  # by the server's folder and the SQL that installs
 # fence_test_reset accepts only a database that is named for tests.
@@ -75,8 +75,7 @@ def released_database(server: Server, version: str) -> Iterator[str]:
     name = unique("old")
     if isinstance(server, SqlServer):
         server.create_database(name, install=False)
-        server.psql(INSTALLER, "-f", TOP / f"migrations/portable/fence-{version}.sql",
-                    database=name)
+        server.psql(INSTALLER, "-f", released_script(version), database=name)
         server.sql_as(INSTALLER, GRANTS, name)
     else:
         server.sql(f"CREATE DATABASE {name}")

@@ -244,6 +244,15 @@ def test_new_objects_get_nothing_from_default_privileges(fence):
     assert fence.run(USER, PRIVILEGES) == []
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("version", release.VERSIONS[release.VERSIONS.index("0.4.0"):])
+def test_nor_do_those_of_a_release_that_is_installed_by_name(fence, version):
+    """They would if the server made that version from the script of 0.1.0 and the steps."""
+    fence.run(fence.installer, DEFAULTS)
+    fence.install(version)
+    assert fence.run(USER, PRIVILEGES) == []
+
+
 def test_nor_do_those_of_an_upgrade_which_revokes_nothing(fence):
     fence.install("0.3.0")
     fence.run(fence.installer, DEFAULTS + "GRANT SELECT ON fence_internal.entry TO tenant;"

@@ -1,5 +1,4 @@
 """The cluster and the dump of each release, under this library. See migrations/README.md."""
-import itertools
 import os
 import re
 import shutil
@@ -11,7 +10,7 @@ import release
 import variant
 from copies import by_pg_upgrade, load, outcome
 from pgserver import Server
-from release import A, B
+from release import A, B, catalog
 
 UPDATE = "ALTER EXTENSION fence UPDATE"
 SERIOUS = "SELECT object, problem FROM fence_doctor() WHERE severity <> 'info' ORDER BY 1, 2"
@@ -78,22 +77,6 @@ def create(server, database, version="", partitions=1):
                database)
     release.store_pg_state(server, database, server.release)
     return database
-
-
-def catalog(server, database):
-    """Every definition, comment and privilege, and which tables pg_dump includes. Only this mode
-    of pg_dump shows the members of an extension; the OIDs and counters in it are left out."""
-    dump = server.run("pg_dump", "--schema-only", "--binary-upgrade", database)
-    noise = (r"--|\\|SET relfrozenxid|WHERE oid = '\d+'"
-             r"|SELECT pg_catalog.(setval|binary_upgrade_(set_next|create_empty))"
-             r"|.* SET \(pg_attver=")  # only a minor release older than the fixture's prints it
-    lines = [line for line in dump.splitlines() if not re.match(noise, line)]
-    # The order in which roles were granted a privilege means nothing.
-    runs = itertools.groupby(lines, lambda line: line.startswith("GRANT "))
-    return [line for grants, run in runs for line in (sorted(run) if grants else run)] + server.sql(
-        "SELECT extversion, relation::regclass::text, condition FROM pg_extension,"
-        " unnest(extconfig, extcondition) AS dumped(relation, condition) ORDER BY 2", database
-    ).splitlines()
 
 
 def assert_same_answers(db, version):

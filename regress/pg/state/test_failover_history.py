@@ -10,10 +10,10 @@ from pg.failovers import (HOUR, TERM_AHEAD, YEAR_US, acquire, lease, left_ms, le
                           session)
 from pg.leases import boot_ms
 from pg.lives import past_guards
-from pgserver import TOP, Server
+from pgserver import Server
 from replica import Replica
 from scene import Background, wait_until
-from sql_edition import INSTALLER, SqlServer
+from sql_edition import INSTALLER, SqlServer, released_script
 
 # A fleet that had 4 shards, and has 8. Of its members, one died long ago and one a moment ago.
 RESIZED, DEAD, JUST_DEAD, LIVE = "member/4/0", "member/8/0", "member/8/1", "member/8/2"
@@ -31,7 +31,7 @@ def live_through(server, database, ahead):
     edition = isinstance(server, SqlServer)
     if edition:
         server.create_database(database, install=False)
-        server.psql(INSTALLER, "-f", TOP / "migrations/portable/fence-0.5.0.sql", database=database)
+        server.psql(INSTALLER, "-f", released_script("0.5.0"), database=database)
     else:
         server.sql(f"CREATE DATABASE {database}")
         server.sql("CREATE EXTENSION fence VERSION '0.5.0'", database)

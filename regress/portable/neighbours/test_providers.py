@@ -5,9 +5,11 @@ import psycopg
 import pytest
 from portable.neighbours.checks import about_tables, printed, require
 from portable.sample import SUPERUSER, Database, claim
-from release import A
+from release import VERSIONS, A, catalog
 from sql_edition import APP, INSTALLER
 
+ALLOW = """ALTER DATABASE {0} SET session_preload_libraries = pgextwlist;
+           ALTER DATABASE {0} SET extwlist.extensions = fence"""
 TABLE = 'CREATE TABLE "Job"(id text NOT NULL, state text)'
 PROTECT = """SELECT fence_protect('"Job"', 'orders', '["id"]')"""
 INSERT = """INSERT INTO "Job" VALUES ('k')"""
@@ -33,10 +35,7 @@ def test_the_grants_under_pgextwlist(provider):
     require(provider, "pgextwlist")
     with provider.database(install=False) as name:
         database = Database(provider, name)
-        database.execute(SUPERUSER, f"""
-            ALTER DATABASE {name} SET session_preload_libraries = pgextwlist;
-            ALTER DATABASE {name} SET extwlist.extensions = fence;
-            CREATE ROLE worker LOGIN""")
+        database.execute(SUPERUSER, f"{ALLOW.format(name)}; CREATE ROLE worker LOGIN")
         database.execute(INSTALLER, "CREATE EXTENSION fence")
         assert database.ask(INSTALLER, "SELECT fence.fence_doctor()") == "42501"
         database.execute(SUPERUSER,
@@ -55,6 +54,18 @@ def test_the_grants_under_pgextwlist(provider):
         database.execute(INSTALLER, """SELECT fence_unprotect('"Job"')""")
         database.execute(SUPERUSER, f"GRANT EXECUTE ON FUNCTION fence_grant_writer TO {INSTALLER}")
         assert database.ask(INSTALLER, "SELECT fence_grant_writer('worker')") == "42501"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("version", VERSIONS)
+def test_pgextwlist_installs_and_updates_a_release_as_a_superuser_does(provider, version):
+    require(provider, "pgextwlist")
+    with provider.database(install=False) as allowed, provider.database(install=False) as plain:
+        provider.sql(ALLOW.format(allowed))
+        for sql in f"CREATE EXTENSION fence VERSION '{version}'", "ALTER EXTENSION fence UPDATE":
+            provider.sql_as(INSTALLER, sql, allowed)
+            provider.sql(sql, plain)
+            assert catalog(provider, allowed) == catalog(provider, plain)
 
 
 @pytest.mark.parametrize("user, code", [(SUPERUSER, "42P06"), (INSTALLER, "ZF012")],
