@@ -10,7 +10,7 @@ import pytest
 
 TOP = Path(__file__).resolve().parents[2]
 COMMITS = {"0.1.0": "3bbe35a", "0.3.0": "4120ffda", "0.4.0": "fd242824", "0.5.0": "0d0ea10f",
-           "0.6.0": "3a4321a6", "0.7.0": "6e2caa2b"}
+           "0.6.0": "3a4321a6", "0.7.0": "6e2caa2b", "0.8.0": "9982054d"}
 # Of the make that runs the tests; this one is no part of it.
 OF_MAKE = ("MAKEFLAGS", "MFLAGS", "MAKEOVERRIDES", "MAKELEVEL", "BUILD", "FENCE_EXTENSION")
 

@@ -895,6 +895,12 @@ RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_try_acquire';
 COMMENT ON FUNCTION fence.try_fence_acquire(text, text, bigint, bigint) IS
 'Takes a key like fence_acquire and adds "owned": true to the result. Instead of raising ZF016, it returns "owned": false with the members of the error detail.';
 
+CREATE FUNCTION fence.fence_lock(namespace text, key text, lease_ms bigint DEFAULT 30000,
+  wait_ms bigint DEFAULT 60000)
+RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_lock';
+COMMENT ON FUNCTION fence.fence_lock(text, text, bigint, bigint) IS
+'Takes and asserts a key until the transaction ends, waiting up to wait_ms (0 to 86400000) for it, and returns {"epoch", "writer", "last", "remaining_ms"}. A waiter evicts the transaction only after lease_ms (100 to 86400000), and only if it is idle. Raises ZF016 if the key is still taken, and ZF012 where fence_acquire does, above READ COMMITTED, or if the transaction has asserted the key without taking it.';
+
 CREATE FUNCTION fence.fence_renew(namespace text, key text, epoch bigint, writer text, lease_ms bigint DEFAULT 30000)
 RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_renew_lease';
 COMMENT ON FUNCTION fence.fence_renew(text, text, bigint, text, bigint) IS
@@ -1840,7 +1846,9 @@ CREATE VIEW fence.fence_holders AS
 WITH l AS (SELECT * FROM fence_internal.advisory_lock)
 SELECT l.pid, a.usename AS role, a.application_name, n.namespace COLLATE "C", n.key COLLATE "C",
   CASE WHEN l.tag = 20452 THEN 'many'
-    WHEN (l.pid, n.owner_hash) IN (SELECT pid, hash FROM l WHERE tag = 20450) THEN 'current' ELSE 'superseded' END AS state,
+    WHEN (l.pid, n.owner_hash) IN (SELECT pid, hash FROM l WHERE tag = 20450) THEN 'current'
+    WHEN (l.pid, l.hash) IN (SELECT pid, hash FROM l WHERE tag = 20449 AND mode = 'ExclusiveLock') THEN 'claiming'
+    ELSE 'superseded' END AS state,
   a.xact_start AS since,
   CASE WHEN a.wait_event_type = 'Client' THEN a.state_change END AS idle_since,
   n.space, n.shard
@@ -3084,6 +3092,7 @@ BEGIN ATOMIC
     -- Leases
     ('fence_acquire',              'write', true,  true),
     ('try_fence_acquire',          'write', true,  true),
+    ('fence_lock',                 'write', true,  true),
     ('fence_renew',                'write', true,  true),
     ('fence_release',              'write', true,  true),
     ('fence_campaign',             'write', true,  true),

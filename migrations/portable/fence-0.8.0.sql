@@ -1,4 +1,4 @@
--- Fence 0.7.0, SQL edition. Run this as a role that may create schemas in the database, and that
+-- Fence 0.8.0, SQL edition. Run this as a role that may create schemas in the database, and that
 -- the application does not use. See docs/operations/managed.md.
 --
 -- It installs, upgrades an earlier version, completes a schema-only copy, or leaves the same or a
@@ -46,10 +46,10 @@ BEGIN
           ' fence'
         USING ERRCODE = 'ZF012',
       HINT = 'keep using the extension, which has everything that the SQL edition has';
-  ELSIF string_to_array(installed, '.')::integer[] >= string_to_array('0.7.0', '.')::integer[]
+  ELSIF string_to_array(installed, '.')::integer[] >= string_to_array('0.8.0', '.')::integer[]
   THEN
     RAISE NOTICE 'the SQL edition of Fence % is already installed', installed;
-    IF installed <> '0.7.0' OR NOT pg_has_role(installer, 'MEMBER') THEN
+    IF installed <> '0.8.0' OR NOT pg_has_role(installer, 'MEMBER') THEN
       PERFORM set_config('search_path', callers_path, true);
       RETURN;
     END IF;
@@ -82,11 +82,11 @@ BEGIN
     PERFORM set_config('role', installer, true);
   END IF;
 
-  IF installed IS DISTINCT FROM '0.7.0' THEN
+  IF installed IS DISTINCT FROM '0.8.0' THEN
 -- Brings the database from the version "installed", which is NULL in a new one, to this one. It
 -- runs as the installer, who then owns the new objects too.
-IF installed <> ALL ('{0.2.0,0.3.0,0.4.0,0.5.0,0.6.0}') THEN
-  RAISE 'configuration: this script of Fence 0.7.0 does not know version % of the SQL edition',
+IF installed <> ALL ('{0.2.0,0.3.0,0.4.0,0.5.0,0.6.0,0.7.0}') THEN
+  RAISE 'configuration: this script of Fence 0.8.0 does not know version % of the SQL edition',
     installed USING ERRCODE = 'ZF012',
     HINT = 'use the script of that version or of a later one';
 END IF;
@@ -314,8 +314,9 @@ FROM (VALUES ('evict_after', 1000, 100, 3600000), ('commit_wait', 10000, 10, 360
   ('failover_wait', 60000, 0, 86400000), ('history_rows', 16, 0, 1000)) AS d(
   name, fallback, lowest, highest);
 END IF;
-CREATE OR REPLACE FUNCTION fence_internal.setting_ms(name text) RETURNS bigint STABLE LANGUAGE
-  plpgsql AS $$
+-- It is VOLATILE so that its snapshot follows its table lock; see reads.sql.
+CREATE OR REPLACE FUNCTION fence_internal.setting_ms(name text) RETURNS bigint LANGUAGE plpgsql AS
+  $$
 BEGIN
   RETURN (SELECT s.value FROM fence_internal.setting_value AS s WHERE s.name = setting_ms.name);
 END $$;
@@ -1063,7 +1064,7 @@ END IF;
 --            exclusive  the next one, for an instant  waits until that place is left
 --   waiting  shared     a waiter in fence_acquire     shows that there is a queue
 --   turn     shared     the same                      shows that no earlier campaign is left
---   deadline shared     an acquire or depose          shows until when it is not evicted
+--   deadline shared     an acquire, lock or depose    shows until when it is not evicted
 --   renewing shared     fence_renew_many              shows that it may hold rows of leases
 --   renewer  shared     the same, under a savepoint   shows which session has that subtransaction
 --   lease    shared     the commit of a renewal, or   makes fence_renew_many leave the key out
@@ -1277,7 +1278,7 @@ BEGIN
       UNION SELECT unnest(pg_blocking_pids(b.pid)) FROM blocker AS b) TABLE blocker);
 END $$;
 
-CREATE OR REPLACE FUNCTION fence_internal.lock_wait_ms() RETURNS bigint STABLE LANGUAGE sql
+CREATE OR REPLACE FUNCTION fence_internal.lock_wait_ms() RETURNS bigint LANGUAGE sql
 RETURN least(fence_internal.setting_ms('commit_wait'),
   nullif(extract(epoch FROM current_setting('lock_timeout')::interval) * 1000, 0));
 
@@ -1286,6 +1287,7 @@ CREATE OR REPLACE FUNCTION fence_internal.held_by(pids integer[]) RETURNS text S
 RETURN '; it is held by process ' || nullif(array_to_string(pids, ', '), '');
 
 -- After a caught lock_timeout. If both timeouts are pending, the server reports only the earlier.
+-- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.check_statement_timeout(began timestamptz)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
@@ -2395,13 +2397,27 @@ BEGIN
   END IF;
 END $$;
 
+-- Returns the same trimmed and last as the view log. If most logs are short, the planner computes
+-- that view's max() by reading a long log whole, and an upgrade must not replace the view.
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.log_range(me fence_internal.claimant, OUT trimmed bigint,
+  OUT last bigint) LANGUAGE plpgsql AS $$
+BEGIN
+  SELECT l.trimmed,
+    coalesce((
+        SELECT e.idx FROM fence_internal.entry AS e
+        WHERE (e.namespace, e.key) = (me.ns, me.key) AND e.epoch > l.buried AND e.idx > l.trimmed
+        ORDER BY e.idx DESC LIMIT 1),
+      l.trimmed)
+  INTO trimmed, last FROM fence_internal.log AS l WHERE (l.namespace, l.key) = (me.ns, me.key);
+END $$;
+
 -- The last idx ever stored, or -1.
 -- [no search_path]
 CREATE OR REPLACE FUNCTION fence_internal.last_idx(me fence_internal.claimant)
 RETURNS bigint LANGUAGE plpgsql AS $$
 BEGIN
-  RETURN coalesce(
-    (SELECT l.last FROM fence_internal.log AS l WHERE (l.namespace, l.key) = (me.ns, me.key)), -1);
+  RETURN coalesce((fence_internal.log_range(me)).last, -1);
 END $$;
 
 -- The same without reading the record again. Only under the exclusive lock, which keeps a trim from
@@ -3242,9 +3258,9 @@ JOIN fence_internal.lease AS l USING (namespace, key, epoch),
 WHERE h.released;
 END IF;
 
+-- It is VOLATILE for the same reason as setting_ms.
 -- [no search_path]
-CREATE OR REPLACE FUNCTION fence_internal.history_rows() RETURNS bigint STABLE LANGUAGE plpgsql AS
-  $$
+CREATE OR REPLACE FUNCTION fence_internal.history_rows() RETURNS bigint LANGUAGE plpgsql AS $$
 BEGIN
   RETURN (SELECT s.value FROM fence_internal.setting_value AS s WHERE s.name = 'history_rows');
 END $$;
@@ -3386,8 +3402,8 @@ BEGIN
     DO UPDATE SET epoch = excluded.epoch, label = excluded.label, since = excluded.since;
   END IF;
 END $$;
--- The queue of the callers of fence_acquire. Each holds a numbered lock, its ticket, until its
--- transaction ends.
+-- The queue of the callers of fence_acquire and fence_lock. Each holds a numbered lock, its ticket,
+-- until its transaction ends.
 
 -- Two callers that arrive at once may share a number. The lock is only tried, because a third may
 -- already be waiting for it.
@@ -3470,7 +3486,44 @@ EXCEPTION
   WHEN lock_not_available OR deadlock_detected THEN
     RETURN false;
 END $$;
--- Taking a key without being told an epoch, and fence_acquire, which waits to do so.
+
+-- Whether this waiter waits for itself, and has the highest pid among the waiters on the way, so
+-- that only one of them gives up. A waiter polls, so the server does not know that it waits for the
+-- key's holder. Its ticket must match its waiting lock, or an application's locks could pass for
+-- them.
+CREATE OR REPLACE FUNCTION fence_internal.is_deadlocked() RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN EXISTS (
+    WITH RECURSIVE held AS MATERIALIZED (TABLE fence_internal.lock),
+    walk(pid, is_start) AS (
+      SELECT pg_backend_pid(), true
+      UNION
+      SELECT unnest(CASE
+          WHEN key.holders IS NULL THEN pg_blocking_pids(w.pid)
+          WHEN w.pid <= pg_backend_pid() THEN key.holders END), false
+      FROM walk AS w, LATERAL (
+        SELECT array_agg(h.pid) FROM held AS h
+        WHERE h.pid <> w.pid AND NOT h.is_ticket AND h.id = ANY (ARRAY(
+          SELECT l.id # 1 FROM held AS l
+          WHERE l.pid = w.pid AND NOT l.is_ticket AND (l.id # 1) & 2147483647 = ANY (ARRAY(
+            SELECT t.queue FROM held AS t WHERE t.pid = w.pid AND t.is_ticket))))) AS key(holders))
+    SELECT FROM walk AS w WHERE w.pid = pg_backend_pid() AND NOT w.is_start);
+END $$;
+
+-- It must see the cycle twice, because a holder can commit during the walk and return as a waiter.
+CREATE OR REPLACE FUNCTION fence_internal.check_deadlock(me fence_internal.claimant)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  IF fence_internal.is_deadlocked() AND fence_internal.is_deadlocked() THEN
+    RAISE deadlock_detected
+        USING MESSAGE = format('deadlock detected while waiting for key "%s/%s"%s',
+            fence_internal.plain(me.ns, 64),
+            fence_internal.plain(me.key, 64),
+            fence_internal.held_by(fence_internal.lockers(me))),
+      HINT = 'retry the transaction; to avoid this, lock keys in sorted order and before any row';
+  END IF;
+END $$;
+-- Taking a key without being told an epoch, and fence_acquire and fence_lock, which wait to do so.
 
 -- [no search_path]
 CREATE OR REPLACE FUNCTION fence_internal.owners_label(r fence_internal.record)
@@ -3609,6 +3662,9 @@ RETURN floor(ln(1 + greatest(fence_internal.ms_since(began), 0) / 1e4::float8) /
 -- Waits for the caller's turn, locks the key, and evicts its holders. Returns its record, and the
 -- rest of that eviction. Behind a claim that the installer cannot evict, it returns that instead,
 -- and has not locked the key. The wrapper then calls again, with the due_ms of its own attempt.
+--
+-- lease_ms is NULL for fence_lock. That sends no notices, because it stores no lease that could
+-- outlive its client. Its caller often has other locks, so it looks for a deadlock instead.
 -- [no search_path]
 CREATE OR REPLACE FUNCTION fence_internal.await_turn(me fence_internal.claimant, lease_ms bigint,
   wait_ms bigint, began timestamptz, due_ms bigint, OUT locked boolean, OUT r fence_internal.record,
@@ -3645,14 +3701,13 @@ BEGIN
       PERFORM fence_internal.check_home(me.ns);
       missed_ms := fence_internal.missed_ms(r);
       -- A key that is used without leases has none to miss.
-      IF missed_ms > 0 AND lease_ms = 0 THEN
+      IF missed_ms > 0 AND coalesce(lease_ms, 0) = 0 THEN
         PERFORM FROM fence_internal.lease AS l
         WHERE (l.namespace, l.key, l.epoch) = (r.namespace, r.key, r.epoch) AND l.length_ms > 0;
         missed_ms := CASE WHEN FOUND THEN missed_ms ELSE 0 END;
       END IF;
     END IF;
     left_ms := greatest(fence_internal.lease_left_ms(r), missed_ms);
-    free_since := CASE left_ms WHEN 0 THEN coalesce(free_since, clock_timestamp()) END;
     IF ahead > 0 THEN
       ahead := fence_internal.places_ahead(me, arrival, NULL);
       IF ahead > 0 AND left_ms = 0 THEN
@@ -3666,11 +3721,15 @@ BEGIN
       AND (fence_internal.is_free(fence_internal.waiting_lock(me.ns, me.key))
         OR fence_internal.is_first(me, ticket))
     THEN
+      free_since := coalesce(free_since, clock_timestamp());
       attempt := fence_internal.lock_if_free(me, free_since,
         fence_internal.ms_since(free_since) + greatest(least(patience_ms, due_ms), 20));
       EXIT WHEN attempt.locked;
       CONTINUE WHEN fence_internal.lease_left_ms(fence_internal.read_record(me)) > 0;
       rest := fence_internal.begin_on_claimants(me, true);
+    ELSE
+      -- An attempt lasts as long as those before it, so the time in the queue must not count.
+      free_since := NULL;
     END IF;
     -- Nothing wakes an attempt when the lease of an uncommitted claim ends.
     due_ms := CASE WHEN has_turn AND fence_internal.is_honoured(me) THEN 1000 END;
@@ -3715,7 +3774,11 @@ BEGIN
     -- Only a failed send tells a function that its client has gone. Such a waiter would keep the
     -- key idle for a whole lease.
     IF fence_internal.notices_due(began) > told THEN
-      RAISE NOTICE 'fence_acquire is waiting for the key';
+      IF lease_ms IS NULL THEN
+        PERFORM fence_internal.check_deadlock(me);
+      ELSE
+        RAISE NOTICE 'fence_acquire is waiting for the key';
+      END IF;
       told := fence_internal.notices_due(began);
     END IF;
     IF blocks THEN
@@ -3726,7 +3789,7 @@ BEGIN
       RETURN;
     END IF;
   END LOOP;
-  IF ticket IS NOT NULL THEN
+  IF ticket IS NOT NULL AND lease_ms IS NOT NULL THEN
     RAISE NOTICE 'fence_acquire has finished waiting for the key';
     -- The notice before this one may be minutes old. If the client has gone since, its host needs a
     -- moment to reset the connection, so that the next notice fails.
@@ -3747,20 +3810,51 @@ BEGIN
   END IF;
 END $$;
 
+-- Takes the key, whose record was r. The other arguments are as for await_turn.
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.take_in_turn(me fence_internal.claimant,
+  r fence_internal.record,
+  lease_ms bigint, wait_ms bigint, began timestamptz, due_ms bigint, remaining_ms bigint)
+RETURNS fence_internal.outcome LANGUAGE plpgsql AS $$
+DECLARE
+  minted pg_catalog.text := gen_random_uuid();
+  evicted bigint := 0;
+  ticket integer;
+  rest fence_internal.eviction[];
+  awaited pg_catalog.record;
+  taken pg_catalog.record;
+BEGIN
+  me.writer := fence_internal.writer_hash(minted);
+  IF NOT (fence_internal.is_ownerless(r) AND fence_internal.lock_if_idle(r)) THEN
+    PERFORM fence_internal.admit(me, 'own'),
+      CASE WHEN NOT fence_internal.reads_latest() THEN fence_internal.check_isolation(me) END;
+    awaited := fence_internal.await_turn(me, lease_ms, wait_ms, least(began, clock_timestamp()),
+      due_ms);
+    rest := awaited.rest;
+    IF NOT awaited.locked THEN
+      RETURN ROW(NULL::jsonb, rest);
+    END IF;
+    r := awaited.r;
+    evicted := awaited.evicted;
+    ticket := awaited.ticket;
+  END IF;
+  taken := fence_internal.take_over(me, r, minted, coalesce(lease_ms, 0),
+    current_setting('application_name'), evicted);
+  IF ticket IS NOT NULL AND lease_ms IS NOT NULL THEN  -- over TCP, only the second send fails
+    RAISE NOTICE 'fence_acquire has claimed the key';
+  END IF;
+  RETURN ROW(jsonb_build_object('epoch', taken.minted::text, 'writer', minted,
+    'last', taken.last::text, 'remaining_ms', remaining_ms), rest);
+END $$;
+
 -- [PUBLIC may execute] It checks what its released function does.
 CREATE OR REPLACE FUNCTION fence_internal.acquire(invoker fence_internal.invoker, namespace text,
   key text,
   lease_ms bigint, wait_ms bigint, began timestamptz, due_ms bigint)
 RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
-  minted pg_catalog.text := gen_random_uuid();
-  me fence_internal.claimant := ROW(namespace, key, 0::bigint, fence_internal.writer_hash(minted));
+  me fence_internal.claimant := ROW(namespace, key, 0::bigint, NULL::bytea);
   r fence_internal.record := fence_internal.read_record(me);
-  evicted bigint := 0;
-  ticket integer;
-  rest fence_internal.eviction[];
-  awaited pg_catalog.record;
-  taken pg_catalog.record;
 BEGIN
   IF NOT fence_internal.may_call(invoker, 'fence.fence_acquire(text, text, bigint, bigint)') THEN
     PERFORM fence_internal.refuse_call('fence.fence_acquire(text, text, bigint, bigint)');
@@ -3780,26 +3874,7 @@ BEGIN
         'pass the longest time to wait in milliseconds, or 0 for no wait'], me.ns,
         me.key);
   END IF;
-  IF NOT (fence_internal.is_ownerless(r) AND fence_internal.lock_if_idle(r)) THEN
-    PERFORM fence_internal.admit(me, 'own'),
-      CASE WHEN NOT fence_internal.reads_latest() THEN fence_internal.check_isolation(me) END;
-    awaited := fence_internal.await_turn(me, lease_ms, wait_ms, least(began, clock_timestamp()),
-      due_ms);
-    rest := awaited.rest;
-    IF NOT awaited.locked THEN
-      RETURN ROW(NULL::jsonb, rest);
-    END IF;
-    r := awaited.r;
-    evicted := awaited.evicted;
-    ticket := awaited.ticket;
-  END IF;
-  taken := fence_internal.take_over(me, r, minted, lease_ms, current_setting('application_name'),
-    evicted);
-  IF ticket IS NOT NULL THEN  -- over TCP, only the second send fails
-    RAISE NOTICE 'fence_acquire has claimed the key';
-  END IF;
-  RETURN ROW(jsonb_build_object('epoch', taken.minted::text, 'writer', minted,
-    'last', taken.last::text, 'remaining_ms', lease_ms), rest);
+  RETURN fence_internal.take_in_turn(me, r, lease_ms, wait_ms, began, due_ms, lease_ms);
 END $$;
 
 -- [no search_path] It qualifies every name.
@@ -3832,6 +3907,75 @@ BEGIN
 EXCEPTION WHEN SQLSTATE 'ZF016' THEN
   GET STACKED DIAGNOSTICS detail = PG_EXCEPTION_DETAIL;
   RETURN detail::jsonb || jsonb_build_object('owned', false);
+END $$;
+
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE OR REPLACE FUNCTION fence_internal.lock_for_transaction(invoker fence_internal.invoker,
+  namespace text,
+  key text, lease_ms bigint, wait_ms bigint, began timestamptz, due_ms bigint)
+RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := ROW(namespace, key, 0::bigint, NULL::bytea);
+  r fence_internal.record := fence_internal.read_record(me);
+BEGIN
+  IF NOT fence_internal.may_call(invoker, 'fence.fence_lock(text, text, bigint, bigint)') THEN
+    PERFORM fence_internal.refuse_call('fence.fence_lock(text, text, bigint, bigint)');
+  END IF;
+  -- A key that has a record has a valid name.
+  IF (lease_ms BETWEEN 100 AND 86400000 AND r.key IS NOT NULL
+    AND wait_ms BETWEEN 0 AND 86400000 AND fence_internal.reads_latest()) IS NOT TRUE
+  THEN
+    PERFORM fence_internal.arguments(namespace, key),
+      fence_internal.require(lease_ms BETWEEN 100 AND 86400000,
+        ARRAY['ZF010', 'out_of_range: lease_ms must be an integer from 100 to 86400000',
+          'pass the longest time in milliseconds that the transaction needs, or leave it out for'
+          ' 30 s'], me.ns, me.key),
+      fence_internal.require(wait_ms BETWEEN 0 AND 86400000, ARRAY['ZF010',
+        'out_of_range: wait_ms must be an integer from 0 to 86400000',
+        'pass the longest time to wait in milliseconds, or 0 for no wait'], me.ns,
+        me.key),
+      fence_internal.require(fence_internal.reads_latest(), ARRAY['ZF012',
+        'configuration: cannot lock %1$s in a REPEATABLE READ or SERIALIZABLE transaction, whose'
+        ' snapshot could miss the previous holder''s last writes',
+        'begin the transaction with BEGIN ISOLATION LEVEL READ COMMITTED'], me.ns, me.key);
+  END IF;
+  IF pg_current_xact_id_if_assigned() IS NOT NULL THEN
+    SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;  -- An append then has its assertion.
+    PERFORM fence_internal.require((fence_internal.own_assertion(me)).claimed IS NOT FALSE,
+      ARRAY['ZF012',
+        'configuration: cannot lock %1$s because this transaction has already asserted it',
+        'leave out fence_lock where you own the key, as inside an owner''s block of a client'],
+        me.ns, me.key);
+  END IF;
+  RETURN fence_internal.take_in_turn(me, r, NULL, wait_ms, began, due_ms, lease_ms);
+END $$;
+
+-- It stores what an acquire without a lease does. Only the deadline lock shows its lease, which
+-- begins after the evictions. Its last block repeats keep_lock, which the server would plan anew
+-- for each change of the search_path.
+-- [no search_path] It qualifies every name.
+CREATE OR REPLACE FUNCTION fence.fence_lock(namespace text, key text,
+  lease_ms bigint DEFAULT 30000, wait_ms bigint DEFAULT 60000)
+RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+  began pg_catalog.timestamptz := pg_catalog.clock_timestamp();
+  due_ms bigint;
+  done fence_internal.outcome;
+BEGIN
+  LOOP
+    done := fence_internal.lock_for_transaction(current_user, namespace, key, lease_ms, wait_ms,
+      began, due_ms);
+    IF done.evictions IS NOT NULL THEN
+      due_ms := (fence_internal.evict_as_caller(done.evictions)).due_ms;
+    END IF;
+    EXIT WHEN done.result IS NOT NULL;
+  END LOOP;
+  BEGIN
+    RETURN CASE WHEN pg_catalog.pg_advisory_xact_lock_shared(fence_internal.deadline_lock(lease_ms))
+      IS NOT NULL THEN done.result END;
+  EXCEPTION WHEN OTHERS THEN
+    RAISE;
+  END;
 END $$;
 -- fence_campaign, which waits in line between its calls, and fence_depose.
 
@@ -4421,8 +4565,7 @@ BEGIN
     PERFORM fence_internal.check_isolation(me, 'check expected_last of %1$s'),
       fence_internal.lock_owner(me);
   END IF;
-  SELECT l.trimmed, l.last INTO log FROM fence_internal.log AS l
-  WHERE (l.namespace, l.key) = (me.ns, me.key);
+  log := fence_internal.log_range(me);
   -- The index finds only this epoch's entries. Those of earlier owners end at the record's tail.
   INSERT INTO fence_internal.entry
   SELECT b.idx, me.epoch, me.ns, me.key, b.payload FROM unnest(idxs, payloads) AS b(idx, payload)
@@ -4703,8 +4846,8 @@ BEGIN
     'out_of_range: through_idx must be an integer from 0 to 9223372036854775807',
     'pass the highest idx to trim, from 0 to 9223372036854775807'], me.ns, me.key),
     fence_internal.admit(me, 'write'), fence_internal.own(me), fence_internal.lock_owner(me);
-  SELECT least(through_idx, l.last) INTO reached FROM fence_internal.log AS l
-  WHERE (l.namespace, l.key) = (me.ns, me.key) AND least(through_idx, l.last) > l.trimmed;
+  SELECT least(through_idx, l.last) INTO reached FROM fence_internal.log_range(me) AS l
+  WHERE least(through_idx, l.last) > l.trimmed;
   IF NOT FOUND THEN
     PERFORM fence_internal.commit_like_a_write();
     RETURN 0;
@@ -4789,6 +4932,24 @@ BEGIN
       'pass UTF-8 text of 1 to 255 bytes without NUL'], me.ns, me.key), NULL);
 END $$;
 -- oplog_read and oplog_keys. Each is a wrapper and a body, as callers.sql describes.
+--
+-- They are STABLE, so their snapshot is older than their table locks. REPACK (CONCURRENTLY) gives a
+-- table a new file whose rows no older snapshot sees. So an empty result is read again if that has
+-- happened, through a VOLATILE function, which takes a new snapshot.
+
+-- No plan outlives the server, so this is IMMUTABLE, and before 19 the planner removes the check.
+CREATE OR REPLACE FUNCTION fence_internal.has_repack() RETURNS boolean IMMUTABLE LANGUAGE sql
+RETURN current_setting('server_version_num')::integer >= 190000;
+
+-- Whether a table's file is not the one that the snapshot sees, and a new snapshot is possible.
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.missed_new_file(VARIADIC tables regclass[])
+RETURNS boolean STABLE LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN fence_internal.reads_latest() AND EXISTS (
+    SELECT FROM pg_class AS c
+    WHERE c.oid = ANY (tables) AND c.relfilenode <> pg_relation_filenode(c.oid));
+END $$;
 
 -- [PUBLIC may execute] It checks what its released function does.
 CREATE OR REPLACE FUNCTION fence_internal.read_log(invoker fence_internal.invoker, namespace text,
@@ -4815,6 +4976,21 @@ BEGIN
     AND e.idx > greatest(log.trimmed, from_idx - 1)
     AND e.idx <= coalesce(to_idx, 9223372036854775807)
   ORDER BY e.idx LIMIT coalesce(max, 1000);
+  IF NOT FOUND AND fence_internal.has_repack()
+    AND fence_internal.missed_new_file('fence_internal.record', 'fence_internal.entry')
+  THEN
+    RETURN QUERY
+    SELECT * FROM fence_internal.reread_log(invoker, namespace, key, from_idx, to_idx, max);
+  END IF;
+END $$;
+
+CREATE OR REPLACE FUNCTION fence_internal.reread_log(invoker fence_internal.invoker,
+  namespace text, key text,
+  from_idx bigint, to_idx bigint, max bigint)
+RETURNS TABLE(idx bigint, epoch bigint, payload bytea) LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN QUERY
+  SELECT * FROM fence_internal.read_log(invoker, namespace, key, from_idx, to_idx, max);
 END $$;
 
 CREATE OR REPLACE FUNCTION fence.oplog_read(namespace text, key text, from_idx bigint DEFAULT 0,
@@ -4854,6 +5030,19 @@ BEGIN
     AND r.key BETWEEN greatest(first, passed) AND first || repeat(chr(1114111), 256)
     AND r.key <> passed AND r.deleted_at IS NULL
   ORDER BY r.key LIMIT coalesce(max, 1000);
+  IF NOT FOUND AND fence_internal.has_repack()
+    AND fence_internal.missed_new_file('fence_internal.record')
+  THEN
+    RETURN QUERY SELECT * FROM fence_internal.reread_keys(invoker, namespace, prefix, after, max);
+  END IF;
+END $$;
+
+CREATE OR REPLACE FUNCTION fence_internal.reread_keys(invoker fence_internal.invoker,
+  namespace text,
+  prefix text, after text, max bigint)
+RETURNS TABLE(key text) LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN QUERY SELECT * FROM fence_internal.read_keys(invoker, namespace, prefix, after, max);
 END $$;
 
 CREATE OR REPLACE FUNCTION fence.oplog_keys(namespace text, prefix text DEFAULT '',
@@ -5242,6 +5431,59 @@ BEGIN
         FROM generate_subscripts(types, 1) AS place));
   END LOOP;
 END $$;
+-- How a change of protection locks an application's table.
+
+-- Runs statements that lock tables of root's tree, by the rule in core/protect/protection.h. Each
+-- try is a subtransaction, so one that fails releases all its locks.
+-- [PUBLIC may execute] It has only its caller's privileges.
+CREATE OR REPLACE FUNCTION fence_internal.run_in_tries(root regclass, statements text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  callers_timeout pg_catalog.text := current_setting('lock_timeout');
+  began pg_catalog.timestamptz := clock_timestamp();
+  tries integer := 0;
+  is_long boolean;
+BEGIN
+  LOOP
+    is_long := tries % 60 = 0;
+    BEGIN
+      PERFORM set_config('lock_timeout', coalesce(nullif(callers_timeout, '0'),
+        CASE WHEN is_long THEN '5000' ELSE '100' END), true);
+      EXECUTE statements;
+      PERFORM set_config('lock_timeout', callers_timeout, true);
+      RETURN;
+    EXCEPTION WHEN lock_not_available THEN
+      IF callers_timeout <> '0' THEN
+        RAISE lock_not_available USING MESSAGE = SQLERRM,
+          HINT = 'repeat the call when the transactions that use the table have ended, or raise'
+            ' lock_timeout to wait longer';
+      END IF;
+    END;
+    PERFORM fence_internal.check_statement_timeout(began);
+    IF is_long THEN
+      RAISE WARNING 'fence is still waiting for the transactions that use table %; set lock_timeout'
+        ' to limit the wait', fence_internal.escaped(root::text);
+    END IF;
+    PERFORM pg_sleep(900 / 1000.0);
+    tries := tries + 1;
+  END LOOP;
+END $$;
+
+-- Creating triggers blocks only writers. Dropping one needs the strongest lock, which must come
+-- first, because upgrading a weaker one could deadlock. The second pass is for triggers that were
+-- made during the wait: a later upgrade would keep the writers out between its tries.
+-- [PUBLIC may execute] It has only its caller's privileges.
+CREATE OR REPLACE FUNCTION fence_internal.lock_for_protect(root regclass)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  FOR pass IN 1..2 LOOP
+    PERFORM fence_internal.require_relation(root);  -- It may have been dropped during the wait.
+    EXECUTE format('LOCK %s IN %s EXCLUSIVE MODE', root, CASE WHEN EXISTS (
+        SELECT FROM fence_internal.tree(root) AS c JOIN pg_trigger AS g ON g.tgrelid = c.oid
+        WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc)
+      THEN 'ACCESS' ELSE 'SHARE ROW' END);
+  END LOOP;
+END $$;
 -- Protected tables. The check of a row is in the WHEN clause of its trigger, which reads the key
 -- columns without dynamic SQL, follows them through a rename, and queues no event. The clauses
 -- are in conditions.sql.
@@ -5307,7 +5549,8 @@ BEGIN
         ' checks its writers'] ELSE ARRAY['ZF005',
         'not_asserted: cannot write to table "%7$s" because this transaction has not asserted'
         ' %1$s',
-        'call fence_assert(namespace, key, epoch, writer) earlier in the same transaction%8$s'] END,
+        'call fence_assert(namespace, key, epoch, writer) or fence_lock(namespace, key) earlier in'
+        ' the same transaction, after BEGIN%8$s'] END,
       ns, fence_internal.checked(row_key, 1024, ARRAY['ZF010', 'out_of_range: key of the row %7$s',
         'give every row of a protected table a key of 1 to 1024 bytes'], ns),
       jsonb_build_object('f',
@@ -5507,29 +5750,11 @@ CREATE OR REPLACE FUNCTION fence_internal.tree(root regclass) RETURNS SETOF pg_c
   WHERE c.oid = ANY (root::oid || ARRAY(SELECT t.relid::oid FROM pg_partition_tree(root) AS t))
 $$;
 
--- Runs statements that lock an application's table. The table's writers wait behind them, so they
--- get a lock timeout if the caller has none.
--- [PUBLIC may execute] It has only its caller's privileges.
-CREATE OR REPLACE FUNCTION fence_internal.with_lock_timeout(statements text)
-RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-  callers_timeout pg_catalog.text := current_setting('lock_timeout');
-BEGIN
-  PERFORM set_config('lock_timeout',
-    coalesce(nullif(callers_timeout, '0'), '5000'), true);
-  EXECUTE statements;
-  PERFORM set_config('lock_timeout', callers_timeout, true);
-EXCEPTION WHEN lock_not_available THEN
-  RAISE lock_not_available USING MESSAGE = SQLERRM,
-    HINT = 'repeat the call when the transactions that use the table have ended, or set'
-      ' lock_timeout to wait longer';
-END $$;
-
 -- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.drop_triggers(root regclass) RETURNS boolean LANGUAGE
   plpgsql AS $$
 BEGIN
-  PERFORM fence_internal.with_lock_timeout(
+  PERFORM fence_internal.run_in_tries(root,
     string_agg(format('DROP TRIGGER %I ON %s', g.tgname, g.tgrelid::regclass), ';'))
   FROM fence_internal.tree(root) AS c JOIN pg_trigger AS g ON g.tgrelid = c.oid
   WHERE g.tgfoid = 'fence_internal.refuse_write'::regproc AND g.tgparentid = 0
@@ -5572,16 +5797,20 @@ END $$;
 -- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.protect_partitions(root regclass) RETURNS void LANGUAGE
   plpgsql AS $$
+DECLARE
+  unguarded pg_catalog.regclass[];
 BEGIN
   PERFORM fence_internal.require_protection(root);
   -- It excludes a second call, but no reader or writer.
   EXECUTE format('LOCK ONLY %s IN SHARE UPDATE EXCLUSIVE MODE', root);
-  PERFORM fence_internal.with_lock_timeout(
-      format('LOCK ONLY %s IN SHARE ROW EXCLUSIVE MODE', c.oid::regclass)),
-    fence_internal.guard_truncate(c.oid, p.namespace, p.key, p.subscriber)
-  FROM fence_internal.own_protection(root) AS p, fence_internal.tree(p.relation) AS c
-  WHERE c.oid <> root AND c.relkind <> 'f' AND NOT EXISTS (
-    SELECT FROM pg_trigger AS g WHERE (g.tgrelid, g.tgname) = (c.oid, 'fence_truncate'));
+  unguarded := ARRAY(SELECT c.oid::regclass FROM fence_internal.tree(root) AS c
+    WHERE c.oid <> root AND c.relkind <> 'f' AND NOT EXISTS (
+      SELECT FROM pg_trigger AS g WHERE (g.tgrelid, g.tgname) = (c.oid, 'fence_truncate')));
+  PERFORM fence_internal.run_in_tries(root,
+    format('LOCK ONLY %s IN SHARE ROW EXCLUSIVE MODE', array_to_string(unguarded, ', ONLY ')))
+  WHERE unguarded <> '{}';
+  PERFORM fence_internal.guard_truncate(u.part, p.namespace, p.key, p.subscriber)
+  FROM fence_internal.own_protection(root) AS p, unnest(unguarded) AS u(part);
 EXCEPTION WHEN OTHERS THEN  -- see keep_lock
   RAISE;
 END $$;
@@ -5654,12 +5883,10 @@ BEGIN
   END IF;
 
   PERFORM fence_internal.require_relation(relation);
-  -- Creating triggers blocks only writers. Dropping one needs the strongest lock, which must come
-  -- first, because upgrading a weaker one could deadlock.
   IF fence_internal.table_fault(relation) IS NULL THEN
-    earlier := fence_internal.own_protection(relation);
-    PERFORM fence_internal.with_lock_timeout(format('LOCK %s IN %s EXCLUSIVE MODE', relation,
-      CASE WHEN earlier.relation IS NULL THEN 'SHARE ROW' ELSE 'ACCESS' END));
+    PERFORM fence_internal.own_protection(relation);  -- Only the owner may queue for the lock.
+    PERFORM fence_internal.run_in_tries(relation,
+      format('SELECT fence_internal.lock_for_protect(%s)', relation::oid));
     earlier := fence_internal.own_protection(relation);
   END IF;
   fault := coalesce(fence_internal.table_fault(relation),
@@ -5934,7 +6161,8 @@ BEGIN
     fence_internal.require(mode COLLATE "C" IN ('refuse', 'warn'), ARRAY['ZF010',
       'out_of_range: unrecognized mode of a protected table', 'pass ''refuse'' or ''warn''']),
     fence_internal.require_protection(relation);
-  PERFORM fence_internal.with_lock_timeout(format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation));
+  PERFORM fence_internal.run_in_tries(relation,
+    format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation));
   PERFORM fence_internal.store_mode(relation, mode);
 EXCEPTION WHEN OTHERS THEN  -- see keep_lock
   RAISE;
@@ -5964,7 +6192,8 @@ BEGIN
     PERFORM fence.fence_protect(relation, p.namespace, to_jsonb(p.key_columns), p.key,
       subscriber => p.subscriber);
   END IF;
-  PERFORM fence_internal.with_lock_timeout(format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation));
+  PERFORM fence_internal.run_in_tries(relation,
+    format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation));
   PERFORM fence_internal.refuse(ARRAY['ZF012', 'configuration: cannot protect these columns: %7$s',
     'list only columns that the table has and that are not generated'],
     facts => jsonb_build_object('f',
@@ -6013,6 +6242,15 @@ END $$;
 -- again for the next statement. Each answer therefore has a stamp, and counts only while a setting
 -- holds that stamp. All settings here are local to the transaction, and ROLLBACK TO restores them.
 -- A session gains nothing by setting one, because the answers come from Fence's tables.
+--
+-- The settings, after the prefix fence_internal:
+--
+--   keys        the stamp of the lists of asserted keys
+--   exemptions  the stamps of the tables' exemptions
+--   listed      how many listed keys the transaction has yet to pay for
+--   unasserted  whether the last list was empty, in which case the clause reads the exemptions
+--   overrides   whether the transaction has called fence_override
+--   warned      the tables in mode warn for which the transaction has reported a write
 --
 -- The functions of this file that a clause calls run as the writer and set no search_path, which
 -- would cost more than their work. They qualify every name, and leave operators to functions with a
@@ -6604,7 +6842,7 @@ END $$;
 
 CREATE OR REPLACE FUNCTION fence.fence_version() RETURNS text IMMUTABLE PARALLEL SAFE LANGUAGE sql
   AS $$
-SELECT '0.7.0'$$;
+SELECT '0.8.0'$$;
 COMMENT ON FUNCTION fence.fence_version() IS 'Returns the version of the installed script.';
 
 CREATE OR REPLACE FUNCTION fence.fence_capabilities()
@@ -6884,6 +7122,10 @@ CREATE OR REPLACE FUNCTION fence_internal.renew_at_once(ns text, key text, epoch
   writer text,
   lease_ms bigint)
 RETURNS boolean LANGUAGE sql RETURN false;
+
+-- [PUBLIC may execute] It has only its caller's privileges.
+CREATE OR REPLACE FUNCTION fence_internal.with_lock_timeout(statements text)
+RETURNS void LANGUAGE sql RETURN fence_internal.run_in_tries(NULL, statements);
 -- What only the extension has exists here too, so that a program gets ZF012 and not "does not
 -- exist".
 
@@ -6931,6 +7173,7 @@ BEGIN ATOMIC
     -- Leases
     ('fence_acquire',              'write', true,  true),
     ('try_fence_acquire',          'write', true,  true),
+    ('fence_lock',                 'write', true,  true),
     ('fence_renew',                'write', true,  true),
     ('fence_release',              'write', true,  true),
     ('fence_campaign',             'write', true,  true),
@@ -7246,6 +7489,7 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.honoured()',
     'fence_internal.honoured_claimants(fence_internal.claimant)',
     'fence_internal.waits_for_us(integer[])',
+    'fence_internal.check_statement_timeout(timestamptz)',
     'fence_internal.evict_others(fence_internal.invoker, text, text, bigint, text)',
     'fence_internal.require_relation(regclass)',
     'fence_internal.check_row(regclass, text, text[], boolean)',
@@ -7256,7 +7500,6 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.declare_settings(regclass, text, text[], text)',
     'fence_internal.column_names(regclass, jsonb, text, integer, integer, text[], text)',
     'fence_internal.tree(regclass)',
-    'fence_internal.with_lock_timeout(text)',
     'fence_internal.drop_triggers(regclass)',
     'fence_internal.add_trigger(regclass, text, text, text, text, text)',
     'fence_internal.guard_truncate(regclass, text, text, text)',
@@ -7276,12 +7519,17 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.lacks(text)',
     'fence_internal.renew_many(fence_internal.invoker, jsonb, bigint)',
     'fence_internal.has_listed_enough(oid)',
+    'fence_internal.with_lock_timeout(text)',
     'fence.fence_shard(text, integer)',
     'fence_internal.may_replicate(regclass)',
+    'fence_internal.run_in_tries(regclass, text)',
+    'fence_internal.lock_for_protect(regclass)',
     'fence_internal.pending_trim(text, text)',
     'fence_internal.ms_since(timestamptz)',
     'fence_internal.acquire(fence_internal.invoker, text, text, bigint, bigint, timestamptz,'
       ' bigint)',
+    'fence_internal.lock_for_transaction(fence_internal.invoker, text, text, bigint, bigint,'
+      ' timestamptz, bigint)',
     'fence_internal.sessions()',
     'fence_internal.is_stalled(fence_internal.claimant, integer, timestamptz, bigint)',
     'fence_internal.is_unchanged(integer, timestamptz)',
@@ -7332,6 +7580,7 @@ DECLARE
     'fence.fence_campaign(text, text, text, bigint, text)',
     'fence.fence_depose(text, text, bigint)',
     'fence_internal.replace_assertion(fence_internal.claimant)',
+    'fence_internal.log_range(fence_internal.claimant)',
     'fence_internal.last_idx(fence_internal.claimant)',
     'fence_internal.log_end(fence_internal.record)',
     'fence_internal.show_claim()',
@@ -7377,6 +7626,7 @@ DECLARE
     'fence_internal.own(fence_internal.claimant, bigint[], bytea[], boolean)',
     'fence.fence_evict(text, text, bigint, text)',
     'fence_internal.caller_owns(regclass)',
+    'fence_internal.missed_new_file(regclass[])',
     'fence_internal.require(boolean, text[], text, text, bigint)',
     'fence_internal.checked(text, integer, text[], text, text)',
     'fence_internal.writer_hash(text)',
@@ -7393,7 +7643,10 @@ DECLARE
       ' bigint)',
     'fence_internal.lock_if_idle(fence_internal.record)',
     'fence_internal.await_turn(fence_internal.claimant, bigint, bigint, timestamptz, bigint)',
+    'fence_internal.take_in_turn(fence_internal.claimant, fence_internal.record, bigint, bigint,'
+      ' timestamptz, bigint, bigint)',
     'fence.fence_acquire(text, text, bigint, bigint)',
+    'fence.fence_lock(text, text, bigint, bigint)',
     'fence_internal.latest_protection(regclass)',
     'fence_internal.is_overridden(regclass)'
   ];
@@ -9110,6 +9363,12 @@ COMMENT ON FUNCTION fence.fence_acquire(text, text, bigint, bigint) IS
 COMMENT ON FUNCTION fence.try_fence_acquire(text, text, bigint, bigint) IS
 'Takes a key like fence_acquire and adds "owned": true to the result. Instead of raising ZF016, it'
   ' returns "owned": false with the members of the error detail.';
+COMMENT ON FUNCTION fence.fence_lock(text, text, bigint, bigint) IS
+'Takes and asserts a key until the transaction ends, waiting up to wait_ms (0 to 86400000) for it,'
+  ' and returns {"epoch", "writer", "last", "remaining_ms"}. A waiter evicts the transaction only'
+  ' after lease_ms (100 to 86400000), and only if it is idle. Raises ZF016 if the key is still'
+  ' taken, and ZF012 where fence_acquire does, above READ COMMITTED, or if the transaction has'
+  ' asserted the key without taking it.';
 COMMENT ON FUNCTION fence.fence_renew(text, text, bigint, text, bigint) IS
 'Extends the owner''s lease to at least lease_ms (0, or 100 to 86400000) from the commit, and'
   ' returns {"remaining_ms"}. Raises one of ZF001 to ZF004 if the epoch and writer do not own the'
