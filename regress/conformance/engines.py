@@ -22,7 +22,6 @@ import sqlite3
 import subprocess
 import tempfile
 import types
-import zipfile
 
 import manual
 
@@ -77,25 +76,15 @@ class Sqlite:
 class Packaged(Sqlite):
     """The library out of one of the wheels that the part `platforms` has built. A Linux one runs
     on the oldest C library that its wheel's tag allows, and aarch64 under qemu-user."""
-    TAGS = {"linux-x64": "manylinux_2_17_x86_64", "linux-x64-musl": "musllinux_1_2_x86_64",
-            "linux-arm64": "manylinux_2_17_aarch64", "linux-arm64-musl": "musllinux_1_2_aarch64",
-            "win32-x64": "win_amd64", "darwin-arm64": "macosx_11_0_arm64",
-            "darwin-x64": "macosx_11_0_x86_64"}
     LOADERS = {"linux-x64": "glibc-oldest/x86_64-conda-linux-gnu/sysroot/lib64/ld-2.17.so",
                "linux-arm64": "glibc-oldest/aarch64-conda-linux-gnu/sysroot/lib64/ld-2.17.so",
                "linux-x64-musl": "musl/amd64/lib/x86_64-linux-musl/libc.so",
                "linux-arm64-musl": "musl/arm64/lib/aarch64-linux-musl/libc.so"}
 
     def __init__(self, name):
+        from wheels import unpack_library  # pylint: disable=import-outside-toplevel
         self.name, self.folder = name, BUILD / "platforms" / name
-        [self.wheel] = BUILD.glob(f"packages/fencedb-*{self.TAGS[name]}*.whl")
-        with zipfile.ZipFile(self.wheel) as wheel:
-            [member] = filter(re.compile(r"fencedb/fence\.(so|dll|dylib)").fullmatch,
-                              wheel.namelist())
-            # Not in place, because a host may have the library mapped.
-            with tempfile.TemporaryDirectory(dir=self.folder) as folder:
-                unpacked = pathlib.Path(wheel.extract(member, folder))
-                self.library = unpacked.replace(self.folder / unpacked.name)
+        self.library = unpack_library(name)
 
     def connect(self, path):
         loader = BUILD / self.LOADERS[self.name]

@@ -6,8 +6,6 @@ import re
 import shutil
 import sqlite3
 import subprocess
-import sys
-import tarfile
 import time
 import uuid
 from pathlib import Path
@@ -15,7 +13,7 @@ from pathlib import Path
 import pytest
 from commands import succeed
 from conformance import run
-from conformance.engines import BUILD, Packaged, Sqlite, Windows
+from conformance.engines import Packaged, Sqlite, Windows
 
 pytestmark = pytest.mark.long("platforms")
 
@@ -207,47 +205,3 @@ def test_a_linux_library_needs_only_libc_and_exports_only_its_entry_points(linux
     symbols = succeed("readelf", "--dyn-syms", "-W", linux.library)
     assert sorted(re.findall(r"(?:GLOBAL|WEAK) +\w+ +\d+ (\w+)", symbols)) == [
         "sqlite3_extension_init", "sqlite3_fence_init"]
-
-
-@pytest.fixture(scope="module")
-def npm_package(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("npm")
-    [tarball] = BUILD.glob("packages/fencedb-[0-9]*.tgz")
-    with tarfile.open(tarball) as archive:
-        archive.extractall(folder)
-    return folder / "package"
-
-
-def library_of_node(package, name):
-    """There is no Node for other platforms here, so this one is told that it runs on them."""
-    return succeed("node", "-e", """
-        const [, folder, name] = process.argv;
-        const [platform, arch, musl] = name.split('-');
-        Object.defineProperties(process, { platform: { value: platform }, arch: { value: arch } });
-        const fs = require('fs'), read = fs.readFileSync;
-        fs.readFileSync = (file, ...more) => musl && file === '/proc/self/maps'
-          ? '7f00-7f14 r-xp 00000000 00:2f 12 /lib/ld-musl-x86_64.so.1' : read(file, ...more);
-        try { console.log(require(folder).loadablePath()); } catch (e) { console.log(`${e}`); }
-        """, package, name).strip()
-
-
-@pytest.mark.parametrize("name", Packaged.TAGS)
-def test_node_picks_the_library_that_the_wheel_of_its_platform_has(npm_package, name):
-    picked = Path(library_of_node(npm_package, name))
-    assert picked.read_bytes() == Packaged(name).library.read_bytes()
-
-
-def test_node_says_that_it_has_no_library_for_another_platform(npm_package):
-    assert library_of_node(npm_package, "linux-riscv64").startswith(
-        "SetupError: fencedb was installed without its SQLite extension for linux-riscv64;")
-
-
-@pytest.mark.parametrize("tag", [*Packaged.TAGS.values(), "linux_riscv64"])
-def test_pip_picks_the_wheel_of_its_platform_or_that_without_a_library(tmp_path, tag):
-    succeed(sys.executable, "-m", "pip", "install", "--no-index", "--only-binary=:all:", "fencedb",
-            f"--find-links={BUILD}/packages", f"--platform={tag}", f"--target={tmp_path}")
-    expected = [Packaged(name).library.read_bytes() for name in Packaged.TAGS
-                if Packaged.TAGS[name] == tag]
-    assert [file.read_bytes() for file in tmp_path.glob("fencedb/fence.*")
-            if file.suffix != ".sql"] == expected
-    assert (tmp_path / "fencedb/fence.sql").exists()

@@ -57,9 +57,8 @@ def test_the_build_needs_no_compiler(sql_server, tmp_path):
 
 
 @pytest.mark.quick
-@pytest.mark.parametrize("copy", ["fence.sql", "client/go/fence.sql"])
-def test_the_committed_script_is_current(copy):
-    assert filecmp.cmp(TOP / copy, built("fence.sql"), shallow=False), "run make format"
+def test_the_committed_script_is_current():
+    assert filecmp.cmp(TOP / "fence.sql", built("fence.sql"), shallow=False), "run make format"
 
 
 @pytest.mark.quick

@@ -30,7 +30,7 @@ SLOW_UNDER_ASAN = ("client/test_cli[._]", *(f"sqlite/*/{name}_test.cc" for name 
 # `make check-all` repeats these on the other servers, also without the mark every_build.
 SERVER_SUITES = ("pg/", "portable/", "conformance/differential/test_implementations.py",
                  "conformance/lease/test_once.py", "conformance/shard/test_fence_shard.py",
-                 "conformance/test_conformance.py::*partitioned-")
+                 "conformance/test_conformance.py::*partitioned-", "client/test_lock_queues.py")
 # These need an extension, a setting or stored data that only Debian's PostgreSQL 15 accepts.
 ONLY_DEBIANS_SERVER = (
     "pg/citus/", "pg/admin/test_upgrade.py", "pg/tools/test_cron.py",

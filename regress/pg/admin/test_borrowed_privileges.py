@@ -4,7 +4,7 @@ import itertools
 
 import pytest
 from pg.admin.attempts import Attempts, called
-from pg.installation import Installation
+from installation import Installation
 from pgserver import USER
 from program import wait_until
 from release import A

@@ -5,7 +5,7 @@ The role `tenant` sets traps in everything that it can define. Each trap reports
 import psycopg
 import pytest
 import release
-from pg.installation import Installation
+from installation import Installation
 from pgserver import USER
 from release import A, B
 from sql_edition import INSTALLER, SqlServer

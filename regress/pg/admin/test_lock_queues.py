@@ -1,101 +1,19 @@
 """Every later request waits behind one that is in a lock's queue, so no administrator's call may
 stay there. docs/internals/locks.md lists the locks."""
-import contextlib
-import subprocess
-import sys
 import time
 
 import pytest
 import release
-import variant
-from pg.installation import Installation
-from pgserver import TOP
-from program import LONGEST, Program, wait_for_count, wait_until
+from lock_queues import (EACH_EDITION, JOB, PAUSE, PROTECT, PURGE, STILL_WAITING, SWEEP, Change,
+                         installed)
+from program import wait_until
 from scene import Background, owner
 from sql_edition import SqlServer
 
-EACH_EDITION = pytest.mark.parametrize("edition", ["extension", "sql"])
-SWEEP = "SELECT (fence_sweep('n', 0, NULL)->>'removed')::int"
-PURGE = "SELECT fence_purge('n', 0)"
-PAUSE = "pg_advisory_xact_lock_shared(1)"
-JOB = f"fence_once('n', 'job', '{owner(1)}', 1)"
 CLAIM = f"oplog_metadata_upsert('n', 'job', 1, '{owner(1)}')"
 CLAIMS = f"""oplog_metadata_upsert_many('n',
     '[{{"key": "a", "epoch": 1}}, {{"key": "b", "epoch": 1}}]', '{owner(1)}')"""
 GRANT = f"delegation_grant('n', 'job', '{owner(1)}', 60000, 30000)"
-MEMBERS = """
-import sys, fencedb, psycopg
-
-def work(shard):
-    shard.wait_for_stop(3600)
-    print("lost", flush=True)
-
-for name in "abc":
-    session = fencedb.Session(lambda: psycopg.connect(sys.argv[1]), lease=10)
-    fleet = session.join(name, 1, work, warmup=0)
-fleet.wait()
-"""
-OWNER = """
-import sys, fencedb, psycopg
-
-with fencedb.Session(lambda: psycopg.connect(sys.argv[1]), lease=10).acquire("n", "k") as owner:
-    while True:
-        with owner.transaction() as db:
-            db.execute("INSERT INTO job SELECT FROM pg_sleep(0.1)")
-"""
-PROTECT = "SELECT fence_protect('{}', 'n', key => 'k')"
-STILL_WAITING = pytest.mark.expects_in_log("still waiting .* set lock_timeout")
-
-
-class Database(Installation):
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.exits = contextlib.ExitStack()
-        self.observer = self.connect()
-
-    def connect(self, **options):
-        session = self.server.connect(dbname=self.database, options="-c search_path=public,fence",
-                                      **options)
-        self.exits.callback(session.close)
-        return session
-
-    def ask(self, sql, by=None):
-        return (by or self.observer).execute(sql).fetchone()[0]
-
-    def start(self, sql, waits_for="Lock"):
-        """Returns once the statement has that type of wait event."""
-        session = self.connect()
-        event = ("SELECT wait_event_type FROM pg_stat_activity"
-                 f" WHERE pid = {session.info.backend_pid}")
-        call = Background(lambda: session.execute(sql) and "done")
-        wait_until(lambda: call.done() or self.ask(event) == waits_for)
-        assert not call.done(), call.error
-        return call
-
-    def pause_after(self, call, statement="CALL job()"):
-        """Starts an autocommit statement that makes the call, and then works until resume()."""
-        body = f"$$ BEGIN PERFORM {call}; INSERT INTO report VALUES (1); PERFORM {PAUSE}; END $$"
-        self.observer.execute(f"CREATE TABLE report(n int); SELECT pg_advisory_lock(1);"
-                              f" CREATE PROCEDURE job() LANGUAGE plpgsql AS {body}")
-        return self.start(statement.format(body=body, call=call))
-
-    def resume(self):
-        self.ask("SELECT pg_advisory_unlock(1)")
-
-    def leave_old_key(self):
-        self.ask(f"SELECT oplog_metadata_upsert('n', 'old', 7, '{owner(7)}')")
-        self.ask("SELECT fence_depose('n', 'old')")
-
-    @contextlib.contextmanager
-    def dump(self):
-        """A pg_dump that has read the schema, and cannot finish because its pipe is full."""
-        self.observer.execute("CREATE TABLE ballast AS SELECT repeat('x', 1000000)")
-        with subprocess.Popen([self.server.bindir / "pg_dump", self.database],
-                              env=self.server.environment(), stdout=subprocess.PIPE) as dump:
-            assert dump.stdout.read(1)
-            yield
-            dump.stdout.read()
-        assert dump.returncode == 0
 
 
 @pytest.fixture(name="server", scope="module")
@@ -111,10 +29,7 @@ def version():
 
 @pytest.fixture
 def db(server, edition, version):
-    with contextlib.ExitStack() as exits, server.database(install=False) as name:
-        database = Database(server, name, edition)
-        exits.enter_context(database.exits)
-        database.install(version)
+    with installed(server, edition, version) as database:
         yield database
 
 
@@ -206,63 +121,6 @@ def test_an_upgrade_gives_up_behind_an_open_grant(db):
     db.upgrade()
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("edition, version", [("sql", "0.5.0")])
-def test_the_command_says_to_repeat_the_upgrade(db):
-    command = [variant.command(), "install", "--edition", "sql", "--url",
-               db.server.url(user=db.installer, dbname=db.database)]
-    with db.dump():
-        done = subprocess.run(command, capture_output=True, text=True, timeout=LONGEST)
-    assert done.returncode != 0 and "repeat the upgrade" in done.stderr
-    subprocess.run(command, check=True)
-
-
-@pytest.mark.long
-@EACH_EDITION
-@pytest.mark.parametrize("removal, version", [(SWEEP, None), (PURGE, None), (None, "0.5.0")],
-                         ids=["sweep", "purge", "upgrade"])
-def test_members_keep_their_keys_and_their_connections(db, removal):
-    db.leave_old_key()
-    members = Program([sys.executable, "-c", MEMBERS,
-                       db.server.dsn(dbname=db.database, application_name="member")],
-                      environment={"PYTHONPATH": f"{TOP}/client/python"})
-    db.exits.callback(members.kill)
-    owners = ("SELECT ARRAY(SELECT (namespace, key, epoch)::text FROM fence_leases"
-              " WHERE namespace <> 'n' ORDER BY 1)")
-    connections = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'member'"
-    wait_until(lambda: len(db.ask(owners)) == 6)  # Each has a shard and a key of its own.
-    before = db.ask(owners)
-    db.pause_after(JOB)
-    with db.dump():
-        call = Background(db.ask, removal, db.connect()) if removal else Background(db.upgrade)
-        for _ in range(100):  # That takes two and a half leases.
-            time.sleep(0.25)
-            assert db.ask(owners) == before and "lost" not in members.said()
-            assert db.ask(connections) <= 9  # Each has two, and may be replacing one.
-        assert call.get() == (1 if removal else "55P03")
-
-
-class Change(Background):
-    """Its reports are a LOG for each try that outlasts 150 ms, and its WARNINGs."""
-
-    def __init__(self, db, sql):
-        self.db, self.session, self.reports = db, db.connect(), []
-        self.pid = self.session.info.backend_pid
-        self.session.execute("SET deadlock_timeout = 150; SET log_lock_waits = on;"
-                             " SET client_min_messages = log")
-        self.session.add_notice_handler(self.note)
-        super().__init__(lambda: self.session.execute(sql) and "done")
-
-    def note(self, notice):
-        if "still waiting" in notice.message_primary and self.reports[-1:] != [notice.severity]:
-            self.reports.append(notice.severity)  # The server may log one wait several times.
-
-    def wait_until_in(self, event):
-        sql = f"SELECT wait_event FROM pg_stat_activity WHERE pid = {self.pid}"
-        wait_until(lambda: self.done() or self.db.ask(sql) == event)
-        assert not self.done(), self.error
-
-
 @STILL_WAITING
 @EACH_EDITION
 @pytest.mark.every_build
@@ -307,33 +165,6 @@ def test_a_change_of_protection_waits_in_tries(db, edition):
     with db.observer.transaction():
         db.ask(PROTECT.format("new"))
         assert db.ask("SHOW lock_timeout") == "0"
-
-
-@STILL_WAITING
-@EACH_EDITION
-@pytest.mark.long
-@pytest.mark.parametrize("seconds, long_tries", [(30, 1), (60, 2)])
-def test_an_owner_works_on_while_its_table_waits_for_protection(db, seconds, long_tries):
-    db.observer.execute("CREATE TABLE job()")
-    program = Program([sys.executable, "-c", OWNER, db.server.dsn(dbname=db.database)],
-                      environment={"PYTHONPATH": f"{TOP}/client/python"})
-    db.exits.callback(program.kill)
-
-    def await_a_write():
-        wait_for_count(lambda: db.ask(rows), db.ask(rows) + 1)
-
-    rows, writer = "SELECT count(*) FROM job", db.connect()
-    await_a_write()
-    with writer.transaction():
-        writer.execute("INSERT INTO job DEFAULT VALUES")
-        began, call = time.monotonic(), Change(db, PROTECT.format("job"))
-        while time.monotonic() - began < seconds:
-            await_a_write()
-        wait_until(lambda: call.reports.count("WARNING") == long_tries)
-        assert time.monotonic() - began >= 5 + 64 * (long_tries - 1)
-    assert (call.get(), call.reports) == ("done", ["LOG", "WARNING"] * long_tries)
-    await_a_write()
-    assert db.ask("SELECT epoch FROM fence_leases WHERE key = 'k'") == 1
 
 
 @STILL_WAITING

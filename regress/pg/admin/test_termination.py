@@ -5,7 +5,7 @@ import contextlib
 import psycopg
 import pytest
 from pg.admin.attempts import HOLDERS_OF, TAKEN, Attempts, called
-from pg.installation import Installation
+from installation import Installation
 from pgserver import USER
 from program import wait_until
 from release import A

@@ -7,7 +7,6 @@ import tarfile
 
 import pytest
 import release
-import variant
 from copies import by_pg_upgrade, load, outcome
 from pgserver import Server
 from release import A, B, catalog
@@ -161,23 +160,6 @@ def test_the_history_begins_with_the_update(old):
                           ).fetchall() == [(1, 2, "app")]
     old.sql("CREATE DATABASE old_test")
     old.sql("CREATE EXTENSION fence VERSION '0.3.0'; SELECT fence.fence_test_reset()", "old_test")
-
-
-@pytest.mark.expects_in_log("lacks the fixes")
-def test_the_doctor_says_that_the_update_is_outstanding(old, version):
-    def said():
-        command = subprocess.run([variant.command(), "doctor", "--url", old.url()],
-                                 capture_output=True, text=True)
-        with connect(old) as db:
-            hints = []
-            db.add_notice_handler(lambda notice: hints.append(notice.message_hint))
-            db.execute("SELECT * FROM fence_doctor()")
-        return hints, UPDATE in command.stdout
-
-    # The function of 0.1.0 has no row for it, so the library warns.
-    assert said() == ([f"Run {UPDATE}."] if version == "0.1.0" else [], True)
-    old.sql(UPDATE)
-    assert said() == ([], False)
 
 
 def test_a_session_from_before_the_update_gets_its_fixes(old):

@@ -12,7 +12,7 @@ from node_modules import node_path
 from pgserver import DATABASE, PORT
 from scene import wait_until
 
-sys.path.append(str(variant.built("python-package")))
+sys.path.append(str(variant.TOP / "client/python"))
 import fencedb  # noqa: E402
 
 FENCE = str(variant.command())
