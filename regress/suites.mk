@@ -68,6 +68,13 @@ THIS_PART = $(@:part-%=%)
 # Runs the tests that support/marks.py gives to the part.
 RUN_PART = $(call pytest,tests) --part=$(THIS_PART)
 
+include regress/folders.mk
+
+ifdef FOLDER_DEPS
+built all-built:
+	@status=0; for set in $(FOLDER_DEPS); do scripts/deps $$set || status=1; done; exit $$status
+	@$(if $(FOLDER_TARGETS),$(QUIETLY) $(FOLDER_TARGETS))
+else
 # The longest compilations first, so that no core ends with one of them alone. The command's must
 # not have to wait for the script that it embeds.
 built:
@@ -77,6 +84,7 @@ built:
 
 all-built: built
 	@$(QUIETLY) node-modules $(addprefix $(BUILD)/,regress/sqlite regress/client regress/actor bench/load) examples
+endif
 
 # 77: there is no Node or no registry, and the tests that need them are skipped.
 node-modules node-pg:
@@ -117,15 +125,6 @@ check-all:  ## for a release: all tests, or those of PART=...; hours
 	@.ci/run $(call chosen,$(GATE) $(BEYOND_THE_GATE))
 
 ## check-FOLDER: the share of regress/FOLDER in the gate, or in PART=...
-# It asks which parts have tests there, so that it prepares no other builds.
-FOLDERS := $(patsubst regress/%/,%,$(filter %/,$(wildcard regress/*/ regress/*/*/)))
-$(FOLDERS:%=check-%): check-%: all-built
-	@$(PYTHON) -m pytest -c regress/pytest.ini --collect-only --write-parts=$(BUILD)/parts.tsv $(PYTEST_FLAGS) \
-	  regress/$* >$(BUILD)/parts.log || { cat $(BUILD)/parts.log; exit 1; }
-	@found=$$(cut -f1 $(BUILD)/parts.tsv | sort -u); \
-	parts=$$(printf '%s\n' $(call chosen,$(GATE)) | grep -xF "$$found") || \
-	  { echo 'regress/$* has no test in $(or $(PART),the gate); set PART to one of:' $$found >&2; exit 1; }; \
-	FENCE_TEST_FOLDER=regress/$* regress/support/run-checks $$parts
 
 lint: all-built
 	@$(call pytest,lint) --dist load -m 'lint and not long' regress/support regress/client
@@ -140,7 +139,7 @@ part-main: all-built
 	@$(RUN_PART) -n $(WAITING_WORKERS) $(call suites)
 
 part-long-main: all-built
-	@scripts/deps long
+	@$(call client_deps,long)
 	@$(RUN_PART) $(call suites)
 
 # Scenes mostly wait, some for five minutes, so more of them run side by side.
@@ -151,7 +150,9 @@ part-long-scenes: all-built
 # The libraries of regress/newest, instead of Debian's.
 part-newest part-long-newest: private PYTHON := $(BUILD)/python/bin/python3
 newest-libraries:
-	@scripts/deps newest-python && scripts/deps newest-java && scripts/deps newest-node
+	@scripts/deps newest-python
+	@$(call client_deps,newest-java)
+	@$(call client_deps,newest-node)
 part-newest: built newest-libraries
 	@$(RUN_PART) -n 4 $(call suites)
 
@@ -191,7 +192,7 @@ part-asserts part-long-asserts: built
 	@export BUILD=$(BUILD)/asserts PG_CONFIG=$$(scripts/pg-asserts); $(RUN_PART) $(call suites)
 
 part-mutants: all-built newest-libraries
-	@scripts/deps java
+	@$(call client_deps,java)
 	@$(RUN_PART) --dist load $(call suites)
 
 # Each call has a time limit of its own. -rP shows the numbers of schedules.
@@ -237,11 +238,13 @@ UBSAN := -U_FORTIFY_SOURCE -fno-omit-frame-pointer -fsanitize=undefined -fno-san
 # -O0 halves the time of the build. The tests spend theirs in SQLite and in the allocator.
 SANITIZE := $(UBSAN) -fsanitize=address -O0
 ASAN := $(abspath $(BUILD))/asan
+ASAN_TARGETS = $(or $(FOLDER_TARGETS), \
+  $(addprefix $(BUILD)/,$(if $(findstring long,$@),client/fence) regress/core regress/sqlite regress/client) sqlite)
 # The product is instrumented, and so are the tests of core/, whose buffers it writes to. The other
 # tests are linked from their ordinary objects.
 part-asan part-long-asan: all-built
 	@$(call clang_variant,asan,$(SANITIZE),$(SANITIZER_RUNTIME)) TEST_OBJ=$(TEST_OBJ) \
-	  $(addprefix $(BUILD)/asan/,$(if $(findstring long,$@),client/fence) regress/core regress/sqlite regress/client) sqlite
+	  $(ASAN_TARGETS:$(BUILD)/%=$(BUILD)/asan/%)
 	@export FENCE_COMMAND=$(ASAN)/client/fence; \
 	  $(RUN_PART) -n $(WAITING_WORKERS) --programs=$(ASAN) $(call suites,client sqlite core)
 
@@ -267,7 +270,7 @@ HOSTS := $(addprefix host-,$(LINUX_PLATFORMS) win32-x64)
 part-platforms:
 	@scripts/deps platforms
 	@$(QUIETLY) sqlite package-clients $(HOSTS)
-	@$(RUN_PART) -n 0 regress/conformance/test_platforms.py
+	@$(RUN_PART) -n 0 regress/conformance/test_platforms.py regress/client/test_platform_packages.py
 
 $(HOSTS): host-%: $(AMALGAMATION)/sqlite3.c library-%
 	+@$(call make_for,$*) conformance-host
@@ -300,4 +303,4 @@ soak: all-built
 	  $(PYTHON) regress/stress/soak.py --minutes $(MINUTES) $(SEED:%=--seed %) $(ENGINES)
 
 .PHONY: threads fuzzers conformance-host $(HOSTS) built all-built node-modules node-pg newest-libraries soak \
-  check check-all $(FOLDERS:%=check-%) lint $(TEST_PARTS:%=part-%)
+  check check-all lint $(TEST_PARTS:%=part-%)

@@ -1,6 +1,12 @@
 # The end of scripts/deps, which sources it. It installs or names those of the Debian packages in
 # $needed and $optional that are missing. Without apt, it only names them.
 
+# A list may be made of others that overlap.
+listed=$needed needed=""
+for package in $listed; do
+  case "$needed " in *" $package "*) ;; *) needed="$needed $package" ;; esac
+done
+
 bindir=$("$pg_config" --bindir 2>/dev/null || :)
 if [ "$pg_config" != pg_config ] && [ ! -d "$bindir" ] && [ "$needed" != "${needed#*MAJOR}" ]; then
   echo "deps: PG_CONFIG is '$pg_config', which is not the pg_config of a server" >&2

@@ -1,4 +1,5 @@
-"""In CI a skip is a failure, because scripts/deps has missed something."""
+"""Skips a part that cannot run here. In CI a skip is a failure, because scripts/deps has missed
+something."""
 import os
 from typing import Any, Generator
 
@@ -7,6 +8,16 @@ import pytest
 # No registry has Citus, some cases need a later PostgreSQL or SQLite than Debian's, and
 # conda-forge's PostgreSQL 16 has no ICU.
 MAY_SKIP = ("has no Citus", "not in this major", "sql_in_a_progress_handler", "built without ICU")
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--skip", metavar="REASON", help="count every selected test as skipped")
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if reason := config.option.skip:
+        for item in items:
+            item.add_marker(pytest.mark.skip(reason=reason))
 
 
 @pytest.hookimpl(hookwrapper=True)  # type: ignore[misc]  # Debian's pluggy has no types

@@ -68,6 +68,12 @@ def test_a_test_imports_only_from_support_and_its_own_suite():
              for name in imports.findall((TOP / path).read_text())]
     assert found and [(path, name) for path, name in found if re.search(r"\btest_", name)
                       or not name.startswith(path.split("/")[1])] == []
+    # For a server's folder, make builds no client.
+    servers = tuple(f"regress/{suite}/" for suite in make_variable("SERVER_SUITES"))
+    client = re.compile(r"\bfencedb\b|variant\.command|(?<![\w/])client/")
+    assert [path for path in sources.files(".py", ".js") if path.startswith(servers)
+            and client.search((TOP / path).read_text())
+            ] == ["regress/pg/citus/test_citus_clients.py"]
 
 
 @pytest.mark.quick
