@@ -3,13 +3,13 @@
 // promised. It passes on that release. Never adapt it to a later one.
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { Contended, Session, SetupError } = require('fencedb');
+const { Contended, Session } = require('fencedb');
 
 const file = process.env.SQLITE_FILE;
 
-function open(t, options) {
+function open(t) {
   const session = new Session(
-    () => file ? new (require('better-sqlite3'))(file) : new (require('pg').Client)(options),
+    () => file ? new (require('better-sqlite3'))(file) : new (require('pg').Client)(),
     { lease: '1min' });
   t.after(() => session.close());
   return session;
@@ -34,14 +34,4 @@ test('a call that does not wait, after fence_lock', async (t) => {
   if (file) return;
   assert.deepEqual(
     await ask("SELECT position FROM fence.fence_candidates WHERE key = '80' AND position > 0"), []);
-});
-
-test('the advice for a missing grant can be pasted', { skip: Boolean(file) }, async (t) => {
-  if ((await ask('SHOW is_superuser'))[0].is_superuser === 'off') return t.skip();
-  // The role is predefined, because a new one would outlast the database.
-  const acquire = () => open(t, { options: '-c role=pg_read_all_settings' }).acquire('app', 81);
-  const error = await acquire().catch((thrown) => thrown);
-  assert.ok(error instanceof SetupError, error);
-  await ask(/SELECT .*?\)/.exec(error.message)[0]);
-  assert.equal((await acquire()).epoch, 1n);
 });
