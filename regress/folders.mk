@@ -2,6 +2,8 @@
 # and FENCE_TEST_FOLDER tells each of them to run only those.
 
 FOLDERS := $(patsubst regress/%/,%,$(filter %/,$(wildcard regress/*/ regress/*/*/)))
+# These are passed on to run-checks, which refuses them and lists the parts.
+UNKNOWN_PARTS = $(filter-out $(TEST_PARTS),$(call chosen,$(GATE)))
 $(FOLDERS:%=check-%): export FENCE_TEST_FOLDER = regress/$(@:check-%=%)
 $(FOLDERS:%=check-%):
 	@$(MAKE) --no-print-directory all-built
@@ -11,8 +13,9 @@ $(FOLDERS:%=check-%):
 	@found=$$(cut -f1 $(BUILD)/parts.tsv | sort -u); \
 	parts=$$(printf '%s\n' $(call chosen,$(GATE)) | grep -xF "$$found") || \
 	  { echo '$(FENCE_TEST_FOLDER) has no test in $(or $(PART),the gate); set PART to one of:' $$found >&2; exit 1; }; \
-	regress/support/run-checks $$parts
-.PHONY: $(FOLDERS:%=check-%)
+	regress/support/run-checks $$parts $(UNKNOWN_PARTS)
+$(FOLDERS:%=check-%/): %/: %
+.PHONY: $(FOLDERS:%=check-%) $(FOLDERS:%=check-%/)
 
 # ---- what a server's tests use ---------------------------------------------
 

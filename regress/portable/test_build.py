@@ -17,7 +17,7 @@ CREATE FUNCTION fence_internal.trial(list text[], OUT answer text, other integer
 LANGUAGE sql RETURN 'new';
 """
 OVERLOAD = "CREATE FUNCTION fence_internal.trial(retired uuid) RETURNS text RETURN 'old';\n"
-STEP = """IF old_version >= '{0,3,0}' AND old_version < '{0,10,0}' THEN
+STEP = """IF old_version >= '{0,3,0}' AND old_version < '{0,99,0}' THEN
   ALTER TABLE fence_internal.warned ADD COLUMN trial text;
 END IF;
 """
@@ -77,14 +77,14 @@ def test_the_next_release_grows_only_by_what_it_adds(sql_server, tmp_path):
     (tmp_path / f"migrations/portable/fence-{RELEASES[-1]}.sql").unlink()
     assert sources.expand().stdout == released
 
-    sources.replace("Makefile", f"VERSION := {version}", "VERSION := 0.10.0")
+    sources.replace("Makefile", f"VERSION := {version}", "VERSION := 0.99.0")
     sources.append("sql/portable/retired.sql", FUNCTION)
     sources.replace("sql/portable/tables.sql", "PRIMARY KEY (relation, at)",
                     "trial text, PRIMARY KEY (relation, at)")
     sources.append("migrations/portable/before.sql", STEP)
     script = sources.expand().stdout
     added = [line[1:] for line in difflib.unified_diff(
-        released.splitlines(), script.replace("0.10.0", version).splitlines(), n=0)
+        released.splitlines(), script.replace("0.99.0", version).splitlines(), n=0)
         if re.match(r"\+[^+]", line)]
     expected = [*FUNCTION.replace("CREATE", "CREATE OR REPLACE").splitlines(), *STEP.splitlines()]
     # The column, the function in PUBLIC's list, and the release in the list of known ones.

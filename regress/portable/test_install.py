@@ -51,7 +51,7 @@ def test_a_second_run_changes_nothing(empty):
     empty.fill()
     for user in (INSTALLER, APP, "auditor", SUPERUSER):
         assert_unchanged(empty, ["NOTICE", "is already installed"], user)
-    for version, words in (("0.10.0", "NOTICE:  00000"), ("0.1.0", "ERROR:  ZF012")):
+    for version, words in (("0.99.0", "NOTICE:  00000"), ("0.1.0", "ERROR:  ZF012")):
         empty.execute(INSTALLER, "CREATE OR REPLACE FUNCTION fence.fence_version() RETURNS text"
                                  f" LANGUAGE sql AS $$SELECT '{version}'$$")
         assert_unchanged(empty, [words, version])

@@ -195,6 +195,8 @@ def write_sqlite(version: str, build: Path) -> None:
 
 
 def main(version: str, build: Path) -> None:
+    if version != VERSIONS[-1]:
+        sys.exit(f"first add {version} to the end of VERSIONS in {__file__}")
     if (SQLITE / f"{version}.db").exists():
         sys.exit(f"the fixtures of {version} exist, and a release's fixtures never change")
     write_sqlite(version, build)
