@@ -34,12 +34,13 @@ class SqliteSide:
 
     def ask(self, step, inside, sql):
         """Inside a transaction a call stands between savepoints, as PostgreSQL needs it."""
-        # A rollback brings back the place of a waiting acquire until its turn ends, and the model
-        # has no clock.
-        if sql.startswith("ROLLBACK"):
-            time.sleep(max(0.0, self.turn_ends - time.monotonic()))
         if not inside or step[0] in said.TRANSACTION:
-            return self.ask_sql(sql)
+            answer = self.ask_sql(sql)
+            # A rollback brings back the place of a waiting acquire until its turn ends, and the
+            # model has no clock. A COMMIT that is refused rolls back too.
+            if sql.startswith("ROLLBACK") or (sql == "COMMIT" and not isinstance(answer, Done)):
+                time.sleep(max(0.0, self.turn_ends - time.monotonic()))
+            return answer
         self.ask_sql("SAVEPOINT call")
         answer = self.ask_sql(sql)
         if step[0].endswith(("fence_acquire", "fence_lock")) and any(step[4:]):
