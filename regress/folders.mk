@@ -19,9 +19,9 @@ $(FOLDERS:%=check-%/): %/: %
 
 # ---- what a server's tests use ---------------------------------------------
 
-# The tests of these suites use no client. For one of their folders, `built` and `all-built` install
-# only the sets FOLDER_DEPS of scripts/deps, and make only FOLDER_TARGETS. Otherwise both are empty.
-SERVER_SUITES := core sqlite pg portable conformance matrix model
+# For a folder of these suites, `built` and `all-built` install only the sets FOLDER_DEPS of
+# scripts/deps, and make only FOLDER_TARGETS. For any other folder, both variables are empty.
+SUITES_WITHOUT_CLIENTS := core sqlite pg portable conformance matrix model
 FOLDER_DEPS :=
 FOLDER_TARGETS :=
 
@@ -32,7 +32,7 @@ runs = $(call within,$(1))$(filter $(FENCE_TEST_FOLDER)/%,$(1:%=regress/%))
 # $(call uses,FOLDERS,SETS,TARGETS)
 uses = $(if $(call runs,$(1)),$(eval FOLDER_DEPS += $(2))$(eval FOLDER_TARGETS += $(3)))
 
-ifneq ($(call within,$(SERVER_SUITES)),)
+ifneq ($(call within,$(SUITES_WITHOUT_CLIENTS)),)
 $(call uses, core, gtest, $(BUILD)/regress/core)
 $(call uses, sqlite, gtest, $(BUILD)/regress/sqlite)
 $(call uses, sqlite conformance matrix, check-sqlite, sqlite)

@@ -17,6 +17,7 @@ CREATE FUNCTION fence_internal.trial(list text[], OUT answer text, other integer
 LANGUAGE sql RETURN 'new';
 """
 OVERLOAD = "CREATE FUNCTION fence_internal.trial(retired uuid) RETURNS text RETURN 'old';\n"
+SEQUENCE = "CREATE SEQUENCE fence_internal.trial_number;\n"
 STEP = """IF old_version >= '{0,3,0}' AND old_version < '{0,99,0}' THEN
   ALTER TABLE fence_internal.warned ADD COLUMN trial text;
 END IF;
@@ -90,6 +91,11 @@ def test_the_next_release_grows_only_by_what_it_adds(sql_server, tmp_path):
     # The column, the function in PUBLIC's list, and the release in the list of known ones.
     others = [line for line in added if line not in expected]
     assert len(added) - len(others) >= 5 and len(others) <= 6, others
+
+    # A definition that the last release lacks must run in the upgrade from every release.
+    sources.append("sql/portable/retired.sql", SEQUENCE)
+    script = sources.expand().stdout
+    assert "IF old_version < '{0,99,0}' THEN\n" + SEQUENCE in script
 
     (tmp_path / "next.sql").write_text(script)
     with new_database(sql_server, install=False) as new:

@@ -69,7 +69,7 @@ def test_a_test_imports_only_from_support_and_its_own_suite():
     assert found and [(path, name) for path, name in found if re.search(r"\btest_", name)
                       or not name.startswith(path.split("/")[1])] == []
     # For a server's folder, make builds no client.
-    servers = tuple(f"regress/{suite}/" for suite in make_variable("SERVER_SUITES"))
+    servers = tuple(f"regress/{suite}/" for suite in make_variable("SUITES_WITHOUT_CLIENTS"))
     client = re.compile(r"\bfencedb\b|variant\.command|(?<![\w/])client/")
     assert [path for path in sources.files(".py", ".js") if path.startswith(servers)
             and client.search((TOP / path).read_text())
