@@ -29,7 +29,8 @@ SqlFunction membership_install, membership_stage, membership_activate, membershi
     delegation_renew_all, delegation_recall, delegation_release, delegation_release_all,
     delegation_assert, delegation_accept, delegation_scope_set;
 // lease/
-SqlFunction fence_acquire, try_fence_acquire, fence_lock, fence_renew, fence_release;
+SqlFunction fence_acquire, try_fence_acquire, fence_lock, try_fence_lock;
+SqlFunction fence_renew, fence_release;
 SqlFunction fence_campaign, fence_resign, fence_renew_many, fence_depose;
 SqlFunction fence_once, fence_step, fence_finish;
 // protect/
@@ -129,6 +130,7 @@ constexpr struct {
     {"fence_acquire", 2, 4, direct, fence_acquire},
     {"try_fence_acquire", 2, 4, direct, try_fence_acquire},
     {"fence_lock", 2, 4, direct, fence_lock},
+    {"try_fence_lock", 2, 3, direct, try_fence_lock},
     {"fence_renew", 4, 5, direct, fence_renew},
     {"fence_release", 4, 4, direct, fence_release},
     {"fence_campaign", 3, 5, direct, fence_campaign},

@@ -1060,10 +1060,12 @@ END IF;
 --            exclusive  a claim, delete or release    waits for commits in progress
 --   holder   shared     an assertion                  lets a successor find it, and blocks nothing
 --   owner    exclusive  a trim, put or expected_last  orders the sessions of one owner
---   ticket   shared     a waiter in fence_acquire     shows its place in the queue
+--   ticket   shared     a waiting acquire or lock     shows its place in the queue
 --            exclusive  the next one, for an instant  waits until that place is left
---   waiting  shared     a waiter in fence_acquire     shows that there is a queue
+--   waiting  shared     a waiting acquire or lock     shows that there is a queue
 --   turn     shared     the same                      shows that no earlier campaign is left
+--   won      shared     the same, once it has the key tells the next one that it is now first
+--   deadlock shared     the first waiter              makes the others check for a deadlock
 --   deadline shared     an acquire, lock or depose    shows until when it is not evicted
 --   renewing shared     fence_renew_many              shows that it may hold rows of leases
 --   renewer  shared     the same, under a savepoint   shows which session has that subtransaction
@@ -1105,6 +1107,13 @@ CREATE OR REPLACE FUNCTION fence_internal.lease_lock(key_lock bigint) RETURNS bi
   LANGUAGE sql
 RETURN key_lock # 3;
 
+CREATE OR REPLACE FUNCTION fence_internal.deadlock_lock(ns text, key text) RETURNS bigint IMMUTABLE
+LANGUAGE sql RETURN fence_internal.key_lock(ns, key) # 4;
+
+CREATE OR REPLACE FUNCTION fence_internal.won_lock(ns text, key text, ticket integer)
+RETURNS bigint IMMUTABLE LANGUAGE sql
+RETURN hashint4extended(ticket, fence_internal.key_lock(ns, key));
+
 -- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.renewing_lock() RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN hashtextextended('fence renewing', 0);
@@ -1122,6 +1131,11 @@ RETURN hashtextextended('fence revoke', 0);
 CREATE OR REPLACE FUNCTION fence_internal.deadline_lock(after_ms bigint) RETURNS bigint LANGUAGE sql
 RETURN (hashtextextended('fence deadline', 0) >> 40 << 40)
   + ((date_part('epoch', clock_timestamp()) * 1000)::bigint + after_ms) / 64;
+
+-- Whether the lock is a deadline lock, even if its time has passed.
+CREATE OR REPLACE FUNCTION fence_internal.is_deadline_lock(id bigint) RETURNS boolean IMMUTABLE
+  LANGUAGE sql
+RETURN id >> 40 = hashtextextended('fence deadline', 0) >> 40;
 
 -- Whether no other session has the lock. Unlike pg_locks, this costs the same however many locks
 -- the server has. Only a session-level lock can be released at once, and no interrupt is served
@@ -1740,8 +1754,8 @@ BEGIN
     CASE WHEN a.writer = '' THEN 30000 ELSE lease_ms END));
 END $$;
 
--- The wrapper's part. evicted counts the key's holders. due_ms is when to look at the other
--- sessions again, which is at most a second from now.
+-- The wrapper's part. evicted counts the sessions that it has terminated. due_ms is when to look at
+-- the other sessions again, which is at most a second from now.
 -- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.evict_as_caller(evictions fence_internal.eviction[],
   OUT evicted bigint, OUT due_ms bigint)
@@ -1761,6 +1775,7 @@ BEGIN
         SELECT e.pids AS unreached INTO round;
       ELSE
         round := fence_internal.terminate_idle(e.me, e.pids, e.listed_at, e.after_ms);
+        evicted := evicted + coalesce(cardinality(round.evicted), 0);
         due_ms := least(due_ms, round.due_ms);
       END IF;
       IF round.unreached <> '{}' AND e.grace_ms IS NOT NULL THEN
@@ -3403,45 +3418,107 @@ BEGIN
   END IF;
 END $$;
 -- The queue of the callers of fence_acquire and fence_lock. Each holds a numbered lock, its ticket,
--- until its transaction ends.
+-- until its transaction ends. Reading pg_locks takes longer the more sessions wait, so a waiter
+-- reads it when it arrives, and again only when the waiter before it has left or won.
 
--- Two callers that arrive at once may share a number. The lock is only tried, because a third may
--- already be waiting for it.
-CREATE OR REPLACE FUNCTION fence_internal.take_ticket(me fence_internal.claimant,
-  OUT ticket integer)
+IF old_version < '{0,9,0}' THEN
+-- All NULL if nobody waits.
+CREATE TYPE fence_internal.queue_place AS (
+  ticket integer,        -- the caller's own, or NULL until it has joined the queue
+  highest integer,       -- the highest ticket, also of a session that has won
+  earlier integer,       -- the ticket of the nearest earlier waiter, or NULL if the caller is first
+  passes_line boolean);  -- whether no campaign is ahead of the caller, whatever the line says
+END IF;
+
+-- A session that has the key keeps its ticket until it commits. It counts as gone, so that the next
+-- one evicts it if it is paused. Its deadline lock tells it from one that has the key's lock only
+-- for an attempt.
+--
+-- Only a session's highest ticket is its own. It holds an earlier one for an instant after it has
+-- waited for that.
+CREATE OR REPLACE FUNCTION fence_internal.read_queue(me fence_internal.claimant,
+  OUT place fence_internal.queue_place)
+LANGUAGE plpgsql AS $$
+DECLARE
+  wanted bigint := fence_internal.key_lock(me.ns, me.key);
+  turn bigint := fence_internal.turn_lock(me.ns, me.key);
+  own_queue bigint := fence_internal.queue(me.ns, me.key);
+BEGIN
+  WITH sessions AS (
+    SELECT l.pid, max(l.ticket) FILTER (WHERE l.is_ticket AND l.queue = own_queue) AS ticket,
+      bool_or(l.id = wanted) AS has_key, bool_or(l.id = turn) AS has_turn,
+      bool_or(fence_internal.is_deadline_lock(l.id)) AS has_deadline
+    FROM fence_internal.lock AS l GROUP BY l.pid)
+  -- The others wait for a session that has the key's lock, so that session passes them all.
+  SELECT CASE WHEN NOT own.has_key THEN own.ticket END, (SELECT max(s.ticket) FROM sessions AS s),
+    (SELECT max(s.ticket) FROM sessions AS s
+      WHERE own.has_key IS NOT TRUE AND s.ticket < coalesce(own.ticket, 2147483647)
+        AND NOT (s.has_key AND s.has_deadline)),
+    own.has_key OR own.has_turn
+  INTO place FROM (SELECT) AS one LEFT JOIN sessions AS own ON own.pid = pg_backend_pid();
+END $$;
+
+-- The place of a caller that has just arrived, and has this many campaigns ahead of it.
+--
+-- Those who wait may be waiting for this very transaction, which must then pass them. Its assertion
+-- shows that until the commit deletes the row. A deferred trigger can still call after that, and
+-- then only the key's lock shows it.
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.find_place(me fence_internal.claimant, ahead bigint,
+  OUT place fence_internal.queue_place)
+LANGUAGE plpgsql AS $$
+DECLARE
+  a fence_internal.assertion;
+BEGIN
+  IF fence_internal.is_free(fence_internal.waiting_lock(me.ns, me.key))
+    AND (ahead > 0 AND pg_current_xact_id_if_assigned() IS NOT NULL) IS NOT TRUE
+  THEN
+    RETURN;
+  END IF;
+  a := fence_internal.own_assertion(me);
+  IF a.claimed OR a.released OR a.lease_ms > 0 THEN
+    place.passes_line := true;
+    RETURN;
+  END IF;
+  place := fence_internal.read_queue(me);
+  IF a.key IS NOT NULL THEN
+    place.earlier := NULL;
+  END IF;
+END $$;
+
+-- Whether no other session has the ticket; see is_free.
+CREATE OR REPLACE FUNCTION fence_internal.is_free_ticket(me fence_internal.claimant, ticket integer)
+RETURNS boolean LANGUAGE sql
+RETURN CASE WHEN pg_try_advisory_lock(fence_internal.queue(me.ns, me.key), ticket)
+  THEN pg_advisory_unlock(fence_internal.queue(me.ns, me.key), ticket) ELSE false END;
+
+-- Takes the first free ticket above the highest that the caller has seen. A number that it has to
+-- skip belongs to a session that arrived at the same time. In rare cases two sessions still get one
+-- number, and the key's lock then orders them. The ticket is only tried, because a third session
+-- may already be waiting for it.
+CREATE OR REPLACE FUNCTION fence_internal.join_queue(me fence_internal.claimant,
+  INOUT place fence_internal.queue_place)
 LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM pg_advisory_xact_lock_shared(fence_internal.waiting_lock(me.ns, me.key));
-  ticket := (SELECT coalesce(max(l.ticket), 0) FROM fence_internal.lock AS l
-    WHERE l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key));
+  place.ticket := coalesce(place.highest, 0) + 1;
+  WHILE NOT (fence_internal.is_free_ticket(me, place.ticket)
+    AND pg_try_advisory_xact_lock_shared(fence_internal.queue(me.ns, me.key), place.ticket))
   LOOP
-    ticket := ticket + 1;
-    EXIT WHEN pg_try_advisory_xact_lock_shared(fence_internal.queue(me.ns, me.key), ticket);
+    place.earlier := place.ticket;
+    place.ticket := place.ticket + 1;
   END LOOP;
+  -- A transaction that has asserted the key stays first, because the others may wait for it.
+  IF place.earlier IS NOT NULL AND (fence_internal.own_assertion(me)).key IS NOT NULL THEN
+    place.earlier := NULL;
+  END IF;
 END $$;
 
--- The ticket of the nearest earlier waiter, or NULL. One that has the key keeps its ticket until it
--- commits, and counts as gone, so that the next one evicts it if it is paused. Its deadline lock
--- tells it from one that has the key's lock only for an attempt.
-CREATE OR REPLACE FUNCTION fence_internal.earlier_ticket(me fence_internal.claimant,
-  own_ticket integer)
-RETURNS integer LANGUAGE plpgsql AS $$
-BEGIN
-  RETURN (SELECT max(waiter.ticket) FROM (
-      SELECT max(l.ticket)
-        FILTER (WHERE l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key)
-          AND l.ticket < coalesce(own_ticket, 2147483647))
-      FROM fence_internal.lock AS l GROUP BY l.pid
-      HAVING NOT (bool_or(l.id = fence_internal.key_lock(me.ns, me.key))
-        AND bool_or(l.id >> 40 = fence_internal.deadline_lock(0) >> 40))) AS waiter(ticket));
-END $$;
-
-CREATE OR REPLACE FUNCTION fence_internal.is_first(me fence_internal.claimant, own_ticket integer)
-RETURNS boolean LANGUAGE plpgsql AS $$
-BEGIN
-  RETURN (fence_internal.own_assertion(me)).key IS NOT NULL
-    OR fence_internal.earlier_ticket(me, own_ticket) IS NULL;
-END $$;
+-- Whether the session with that ticket has neither left nor won.
+CREATE OR REPLACE FUNCTION fence_internal.is_waiting(me fence_internal.claimant, ticket integer)
+RETURNS boolean LANGUAGE sql
+RETURN NOT fence_internal.is_free_ticket(me, ticket)
+  AND fence_internal.is_free(fence_internal.won_lock(me.ns, me.key, ticket));
 
 -- Whether a later caller of fence_acquire has no campaign ahead of it. The campaigns then wait for
 -- that one, and it waits for this one.
@@ -3470,8 +3547,10 @@ BEGIN
         END);
 END $$;
 
--- Returns true as soon as nobody has the ticket. It gives up after at most most_ms, and early
--- enough to evict a winner that has paused, and to stay below the usual deadlock_timeout.
+-- Returns true as soon as nobody has the ticket, and gives up after at most most_ms. A winner cannot
+-- release its ticket before its transaction ends, so nothing would wake the next waiter if that
+-- winner paused. The wait therefore ends early enough to evict it, and also stays below the usual
+-- deadlock_timeout.
 CREATE OR REPLACE FUNCTION fence_internal.await_ticket(me fence_internal.claimant, ticket integer,
   most_ms bigint)
 RETURNS boolean LANGUAGE plpgsql AS $$
@@ -3486,28 +3565,37 @@ EXCEPTION
   WHEN lock_not_available OR deadlock_detected THEN
     RETURN false;
 END $$;
+-- Deadlocks of the callers that wait for a key. They wait in short attempts or poll, so the server's
+-- own check seldom runs for them, and does not know that each of them waits for the key's holder.
 
--- Whether this waiter waits for itself, and has the highest pid among the waiters on the way, so
--- that only one of them gives up. A waiter polls, so the server does not know that it waits for the
--- key's holder. Its ticket must match its waiting lock, or an application's locks could pass for
--- them.
-CREATE OR REPLACE FUNCTION fence_internal.is_deadlocked() RETURNS boolean LANGUAGE plpgsql AS $$
+-- Whether the session waits for itself, directly or behind others. The walk stops at a waiter for a
+-- key whose pid is above highest_pid. A waiter's ticket must match its waiting lock, or an
+-- application's locks could pass for them.
+CREATE OR REPLACE FUNCTION fence_internal.waits_for_itself(process integer, highest_pid integer)
+RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
   RETURN EXISTS (
     WITH RECURSIVE held AS MATERIALIZED (TABLE fence_internal.lock),
     walk(pid, is_start) AS (
-      SELECT pg_backend_pid(), true
+      SELECT process, true
       UNION
       SELECT unnest(CASE
           WHEN key.holders IS NULL THEN pg_blocking_pids(w.pid)
-          WHEN w.pid <= pg_backend_pid() THEN key.holders END), false
+          WHEN w.pid <= coalesce(highest_pid, w.pid) THEN key.holders END), false
       FROM walk AS w, LATERAL (
         SELECT array_agg(h.pid) FROM held AS h
         WHERE h.pid <> w.pid AND NOT h.is_ticket AND h.id = ANY (ARRAY(
           SELECT l.id # 1 FROM held AS l
           WHERE l.pid = w.pid AND NOT l.is_ticket AND (l.id # 1) & 2147483647 = ANY (ARRAY(
             SELECT t.queue FROM held AS t WHERE t.pid = w.pid AND t.is_ticket))))) AS key(holders))
-    SELECT FROM walk AS w WHERE w.pid = pg_backend_pid() AND NOT w.is_start);
+    SELECT FROM walk AS w WHERE w.pid = process AND NOT w.is_start);
+END $$;
+
+-- Whether this waiter is in a deadlock, and has the highest pid among the waiters in it, so that
+-- only one of them gives up.
+CREATE OR REPLACE FUNCTION fence_internal.is_deadlocked() RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN fence_internal.waits_for_itself(pg_backend_pid(), pg_backend_pid());
 END $$;
 
 -- It must see the cycle twice, because a holder can commit during the walk and return as a waiter.
@@ -3523,7 +3611,19 @@ BEGIN
       HINT = 'retry the transaction; to avoid this, lock keys in sorted order and before any row';
   END IF;
 END $$;
--- Taking a key without being told an epoch, and fence_acquire and fence_lock, which wait to do so.
+
+-- For the first waiter. A deadlock of any waiter includes the key's holder, so the others need not
+-- read pg_locks until the first has found that holder in one.
+CREATE OR REPLACE FUNCTION fence_internal.announce_deadlock(me fence_internal.claimant)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  IF fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
+    PERFORM pg_advisory_xact_lock_shared(fence_internal.deadlock_lock(me.ns, me.key))
+    FROM unnest(fence_internal.lockers(me)) AS holder(pid)
+    WHERE fence_internal.waits_for_itself(holder.pid, NULL);
+  END IF;
+END $$;
+-- Taking a key without being told an epoch.
 
 -- [no search_path]
 CREATE OR REPLACE FUNCTION fence_internal.owners_label(r fence_internal.record)
@@ -3642,6 +3742,75 @@ BEGIN
 EXCEPTION WHEN lock_not_available THEN
   RETURN false;
 END $$;
+-- How fence_acquire and fence_lock wait for a key. A caller that cannot lock it at once joins the
+-- queue of tickets.sql, waits until it is first, and then waits for the key.
+
+IF old_version < '{0,9,0}' THEN
+CREATE TYPE fence_internal.request AS (
+  me fence_internal.claimant,
+  is_lock boolean,       -- whether the caller is fence_lock or try_fence_lock
+  is_try boolean,        -- whether it is try_fence_lock
+  lease_ms bigint,       -- the lease to store, which is 0 for a lock
+  wait_ms bigint,
+  began timestamptz,     -- when wait_ms began to count, as the wrapper says
+  arrival timestamptz);  -- the campaigns that joined the line before then are ahead
+
+-- What a caller must wait for, apart from the queue and the key's lock.
+CREATE TYPE fence_internal.standing AS (
+  left_ms bigint,    -- the rest of the owner's lease, or of the wait after a failover
+  missed_ms bigint,  -- the rest of that wait alone
+  ahead bigint);     -- the number of campaigns, or NULL if the line has no row
+
+-- How a wait has ended.
+CREATE TYPE fence_internal.turn AS (
+  locked boolean,                  -- whether the caller has the key's lock, and no lease runs
+  r fence_internal.record,         -- the record, read under that lock
+  ticket integer,                  -- NULL unless the caller has joined the queue
+  ahead bigint,                    -- as in standing
+  rest fence_internal.eviction[],  -- if not locked, the claims that the installer cannot evict
+  skipped boolean);                -- whether try_fence_lock has given up
+END IF;
+
+-- r is the key's record, and ahead the number of campaigns that the caller found last. Once none is
+-- left, the line is not read again.
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.read_standing(asked fence_internal.request,
+  r fence_internal.record,
+  ahead bigint)
+RETURNS fence_internal.standing LANGUAGE plpgsql AS $$
+DECLARE
+  missed_ms bigint := 0;
+  left_ms bigint;
+BEGIN
+  IF r.site IS DISTINCT FROM fence_internal.site() THEN
+    PERFORM fence_internal.check_home((asked.me).ns);
+    missed_ms := fence_internal.missed_ms(r);
+    -- A key that is used without leases has none to miss.
+    IF missed_ms > 0 AND asked.lease_ms = 0 THEN
+      PERFORM FROM fence_internal.lease AS l
+      WHERE (l.namespace, l.key, l.epoch) = (r.namespace, r.key, r.epoch) AND l.length_ms > 0;
+      missed_ms := CASE WHEN FOUND THEN missed_ms ELSE 0 END;
+    END IF;
+  END IF;
+  left_ms := greatest(fence_internal.lease_left_ms(r), missed_ms);
+  IF ahead > 0 THEN
+    ahead := fence_internal.places_ahead(asked.me, asked.arrival, NULL);
+    IF ahead > 0 AND left_ms = 0 THEN
+      ahead := fence_internal.places_ahead(asked.me, asked.arrival, fence_internal.free_ms(r));
+    END IF;
+  END IF;
+  RETURN ROW(left_ms, missed_ms, ahead);
+END $$;
+
+CREATE OR REPLACE FUNCTION fence_internal.has_turn(s fence_internal.standing) RETURNS boolean
+  LANGUAGE sql
+RETURN s.left_ms = 0 AND coalesce(s.ahead, 0) = 0;
+
+-- For a caller in the queue. Once no campaign is ahead of it, later campaigns must wait for it.
+CREATE OR REPLACE FUNCTION fence_internal.show_turn(me fence_internal.claimant, ahead bigint)
+RETURNS void LANGUAGE sql
+RETURN CASE WHEN coalesce(ahead, 0) = 0
+  THEN pg_advisory_xact_lock_shared(fence_internal.turn_lock(me.ns, me.key)) END;
 
 -- How much longer an acquire waits. While left_ms is 0, another claim is waited for until a paused
 -- one would have been evicted.
@@ -3652,6 +3821,44 @@ RETURN greatest(wait_ms,
     CASE left_ms WHEN 0 THEN fence_internal.setting_ms('evict_after') + 300 END)
   - fence_internal.ms_since(began);
 
+-- Returns for how many more milliseconds the caller may wait, or raises ZF016. After wait_ms, a
+-- caller whose turn has come still waits for a claim that could be evicted.
+CREATE OR REPLACE FUNCTION fence_internal.check_patience(asked fence_internal.request,
+  r fence_internal.record,
+  s fence_internal.standing, has_turn boolean)
+RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  patience_ms bigint := asked.wait_ms - fence_internal.ms_since(asked.began);
+BEGIN
+  IF patience_ms > 0 THEN
+    RETURN patience_ms;
+  ELSIF has_turn THEN
+    patience_ms := fence_internal.patience_ms(asked.began, 0, 0);
+    IF patience_ms > 0 AND NOT fence_internal.is_honoured(asked.me) THEN
+      RETURN patience_ms;
+    END IF;
+  END IF;
+  PERFORM fence_internal.refuse_owner(
+    CASE s.left_ms
+      WHEN 0 THEN ARRAY['ZF016',
+        'contended: another session is claiming %1$s or is first in line for it',
+        'pass a longer wait_ms, or retry later'] WHEN s.missed_ms THEN ARRAY['ZF016',
+        'contended: a failover or restore may have lost a lease on %1$s that runs for another %6$s'
+        ' ms',
+        'pass a longer wait_ms, or retry later; an administrator can lower failover_wait']
+        ELSE ARRAY['ZF016', 'contended: %1$s is leased to writer %5$s for another %6$s ms',
+        'pass a longer wait_ms, or retry later'] END,
+    ROW((asked.me).ns, (asked.me).key, NULL, NULL), r,
+    jsonb_build_object('n', s.left_ms, 'remaining_ms', s.left_ms,
+      'label', CASE WHEN s.left_ms > 0 THEN fence_internal.owners_label(r) END));
+  RETURN 0;
+END $$;
+
+-- For a waiter that nothing can wake. It polls less often the longer it has done so.
+CREATE OR REPLACE FUNCTION fence_internal.pause(polls_since timestamptz, most_ms bigint)
+RETURNS void LANGUAGE sql
+RETURN pg_sleep(least(most_ms, 2 + fence_internal.ms_since(polls_since) / 10, 50) / 1000.0);
+
 -- How many notices a waiter owes its client by now: at first one a second, and later one for each
 -- tenth of the time waited. The 95 of a day fit into the socket of a client that has stopped
 -- reading. A full socket would block the waiter, and with it the key's queue.
@@ -3659,188 +3866,257 @@ CREATE OR REPLACE FUNCTION fence_internal.notices_due(began timestamptz) RETURNS
   sql
 RETURN floor(ln(1 + greatest(fence_internal.ms_since(began), 0) / 1e4::float8) / ln(1.1::float8));
 
--- Waits for the caller's turn, locks the key, and evicts its holders. Returns its record, and the
--- rest of that eviction. Behind a claim that the installer cannot evict, it returns that instead,
--- and has not locked the key. The wrapper then calls again, with the due_ms of its own attempt.
+-- What a waiter does whenever a notice is due. done is the last result, or at first notices_due.
 --
--- lease_ms is NULL for fence_lock. That sends no notices, because it stores no lease that could
--- outlive its client. Its caller often has other locks, so it looks for a deadlock instead.
--- [no search_path]
-CREATE OR REPLACE FUNCTION fence_internal.await_turn(me fence_internal.claimant, lease_ms bigint,
-  wait_ms bigint, began timestamptz, due_ms bigint, OUT locked boolean, OUT r fence_internal.record,
-  OUT evicted bigint, OUT rest fence_internal.eviction[], OUT ticket integer)
+-- Only a failed send tells a function that its client has gone, and such a caller of fence_acquire
+-- would keep the key idle for a whole lease. fence_lock stores no lease, so it sends nothing. Its
+-- caller often has other locks, so it looks for a deadlock instead.
+CREATE OR REPLACE FUNCTION fence_internal.check_wait(asked fence_internal.request, is_first boolean,
+  done integer)
+RETURNS integer LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := asked.me;
+BEGIN
+  IF fence_internal.notices_due(asked.began) <= done THEN
+    RETURN done;
+  ELSIF is_first THEN
+    PERFORM fence_internal.announce_deadlock(me);
+  END IF;
+  IF NOT asked.is_lock THEN
+    RAISE NOTICE 'fence_acquire is waiting for the key';
+  ELSIF is_first OR NOT fence_internal.is_free(fence_internal.deadlock_lock(me.ns, me.key)) THEN
+    PERFORM fence_internal.check_deadlock(me);
+  END IF;
+  RETURN fence_internal.notices_due(asked.began);
+END $$;
+
+-- Waits until no earlier waiter is left, and returns the number of campaigns that are still ahead.
+--
+-- It blocks on the earlier ticket if it can. A caller of fence_acquire polls if that could complete
+-- a deadlock, because it promises ZF016 and not 40P01. Any caller polls while a campaign is ahead,
+-- to see it leave, and after wait_ms, so that it is refused as soon as the key has an owner.
+CREATE OR REPLACE FUNCTION fence_internal.wait_until_first(asked fence_internal.request,
+  earlier integer,
+  ahead bigint)
+RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := asked.me;
+  may_block boolean := asked.is_lock OR NOT fence_internal.may_block_owner();
+  polls_since pg_catalog.timestamptz := clock_timestamp();
+  checks integer := fence_internal.notices_due(asked.began);
+  rest_ms bigint;
+  r fence_internal.record;
+  s fence_internal.standing;
+BEGIN
+  LOOP
+    IF NOT fence_internal.is_waiting(me, earlier) THEN
+      earlier := (fence_internal.read_queue(me)).earlier;
+      EXIT WHEN earlier IS NULL;
+    END IF;
+    rest_ms := asked.wait_ms - fence_internal.ms_since(asked.began);
+    IF ahead > 0 OR rest_ms <= 0 THEN
+      r := fence_internal.read_record(me);
+      s := fence_internal.read_standing(asked, r, ahead);
+      ahead := s.ahead;
+      PERFORM fence_internal.show_turn(me, ahead), fence_internal.pause(polls_since,
+        fence_internal.check_patience(asked, r, s, fence_internal.has_turn(s)));
+    ELSIF may_block THEN
+      PERFORM fence_internal.await_ticket(me, earlier, rest_ms),
+        fence_internal.check_statement_timeout(asked.began);
+    ELSE
+      PERFORM fence_internal.pause(polls_since, rest_ms);
+    END IF;
+    checks := fence_internal.check_wait(asked, false, checks);
+  END LOOP;
+  RETURN ahead;
+END $$;
+
+-- lock_if_free for the first waiter, for at most most_ms. A later waiter that blocks the holder
+-- also blocks on the tickets before it, so the server can find a cycle that only passes through
+-- this session. Ending this one would not end that deadlock.
+CREATE OR REPLACE FUNCTION fence_internal.attempt_as_first(me fence_internal.claimant,
+  free_since timestamptz,
+  most_ms bigint, OUT locked boolean, OUT r fence_internal.record)
 LANGUAGE plpgsql AS $$
 DECLARE
-  arrival pg_catalog.timestamptz := clock_timestamp();
-  told integer := 0;
-  free_since pg_catalog.timestamptz;
-  patience_ms bigint := 1;
-  missed_ms bigint := 0;
-  left_ms bigint;
-  ahead bigint := 1;  -- campaigns; once none is left, the line is not read again
-  has_turn boolean;
-  blocks boolean := false;  -- on a ticket; whoever is first once stays so
-  earlier integer;          -- that ticket, while it is known to be a waiter's
-  polls_since pg_catalog.timestamptz := began;
   attempt pg_catalog.record;
 BEGIN
-  IF due_ms IS NOT NULL THEN  -- the caller keeps its place, which its locks show
-    SELECT max(l.ticket)
-        FILTER (WHERE l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key)),
-      CASE WHEN bool_or(l.id = fence_internal.turn_lock(me.ns, me.key)) THEN 0 ELSE 1 END
-    INTO ticket, ahead FROM fence_internal.lock AS l WHERE l.pid = pg_backend_pid();
-    free_since := began;
-    patience_ms := fence_internal.patience_ms(began, wait_ms, 0);
-    told := fence_internal.notices_due(began);
+  attempt := fence_internal.lock_if_free(me, free_since,
+    fence_internal.ms_since(free_since) + greatest(most_ms, 20));
+  locked := attempt.locked;
+  r := attempt.r;
+EXCEPTION WHEN deadlock_detected THEN
+  IF fence_internal.waits_for_itself(pg_backend_pid(), NULL) THEN
+    RAISE;
   END IF;
-  LOOP
+  locked := false;
+END $$;
+
+-- Waits for the lease to end, for the earlier campaigns, and for the key's lock. due_ms is as for
+-- lock_in_turn.
+CREATE OR REPLACE FUNCTION fence_internal.wait_as_first(asked fence_internal.request,
+  ticket integer,
+  ahead bigint, due_ms bigint)
+RETURNS fence_internal.turn LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := asked.me;
+  polls_since pg_catalog.timestamptz := clock_timestamp();
+  checks integer := fence_internal.notices_due(asked.began);
+  -- An attempt lasts as long as those before it, so the time in the queue must not count.
+  free_since pg_catalog.timestamptz := CASE WHEN due_ms IS NOT NULL THEN asked.began END;
+  most_ms bigint := least(due_ms, fence_internal.patience_ms(asked.began, asked.wait_ms, 0));
+  r fence_internal.record;
+  s fence_internal.standing := ROW(NULL::bigint, NULL::bigint, ahead);
+  attempt pg_catalog.record;
+  rest fence_internal.eviction[];
+BEGIN
+  WHILE rest IS NULL LOOP
     r := fence_internal.read_record(me);
-    IF r.site = fence_internal.site() THEN
-      missed_ms := 0;
-    ELSE
-      PERFORM fence_internal.check_home(me.ns);
-      missed_ms := fence_internal.missed_ms(r);
-      -- A key that is used without leases has none to miss.
-      IF missed_ms > 0 AND coalesce(lease_ms, 0) = 0 THEN
-        PERFORM FROM fence_internal.lease AS l
-        WHERE (l.namespace, l.key, l.epoch) = (r.namespace, r.key, r.epoch) AND l.length_ms > 0;
-        missed_ms := CASE WHEN FOUND THEN missed_ms ELSE 0 END;
-      END IF;
-    END IF;
-    left_ms := greatest(fence_internal.lease_left_ms(r), missed_ms);
-    IF ahead > 0 THEN
-      ahead := fence_internal.places_ahead(me, arrival, NULL);
-      IF ahead > 0 AND left_ms = 0 THEN
-        ahead := fence_internal.places_ahead(me, arrival, fence_internal.free_ms(r));
-      END IF;
-    END IF;
-    has_turn := left_ms = 0 AND (coalesce(ahead, 0) = 0 OR fence_internal.later_has_turn(me, ticket)
-      OR (SELECT a.claimed OR a.released OR a.lease_ms > 0
-        FROM fence_internal.own_assertion(me) AS a) IS TRUE);
-    IF has_turn AND earlier IS NULL
-      AND (fence_internal.is_free(fence_internal.waiting_lock(me.ns, me.key))
-        OR fence_internal.is_first(me, ticket))
+    s := fence_internal.read_standing(asked, r, s.ahead);
+    PERFORM fence_internal.show_turn(me, s.ahead);
+    IF fence_internal.has_turn(s) OR s.left_ms = 0 AND fence_internal.later_has_turn(me, ticket)
     THEN
       free_since := coalesce(free_since, clock_timestamp());
-      attempt := fence_internal.lock_if_free(me, free_since,
-        fence_internal.ms_since(free_since) + greatest(least(patience_ms, due_ms), 20));
-      EXIT WHEN attempt.locked;
+      attempt := fence_internal.attempt_as_first(me, free_since, most_ms);
+      IF attempt.locked THEN
+        RETURN ROW(true, attempt.r, ticket, s.ahead, rest, false);
+      END IF;
       CONTINUE WHEN fence_internal.lease_left_ms(fence_internal.read_record(me)) > 0;
       rest := fence_internal.begin_on_claimants(me, true);
+      -- Nothing wakes an attempt when the lease of an uncommitted claim ends, or at a deadlock.
+      most_ms := least(fence_internal.check_patience(asked, r, s, true), CASE
+        WHEN asked.is_lock AND fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key))
+          OR fence_internal.is_honoured(me)
+        THEN 1000 END);
+      PERFORM fence_internal.pause(polls_since, least(2, most_ms));
     ELSE
-      -- An attempt lasts as long as those before it, so the time in the queue must not count.
       free_since := NULL;
+      PERFORM fence_internal.pause(polls_since,
+        least(nullif(s.left_ms, 0), fence_internal.check_patience(asked, r, s, false)));
     END IF;
-    -- Nothing wakes an attempt when the lease of an uncommitted claim ends.
-    due_ms := CASE WHEN has_turn AND fence_internal.is_honoured(me) THEN 1000 END;
-    patience_ms := fence_internal.patience_ms(began, wait_ms,
-      CASE WHEN has_turn AND due_ms IS NULL THEN 0 ELSE 1 END);
-    IF patience_ms <= 0 THEN
-      PERFORM fence_internal.refuse_owner(
-        CASE left_ms
-          WHEN 0 THEN ARRAY['ZF016',
-            'contended: another session is claiming %1$s or is first in line for it',
-            'pass a longer wait_ms, or retry later'] WHEN missed_ms THEN ARRAY['ZF016',
-            'contended: a failover or restore may have lost a lease on %1$s that runs for another'
-            ' %6$s ms',
-            'pass a longer wait_ms, or retry later; an administrator can lower'
-            ' failover_wait'] ELSE ARRAY['ZF016',
-            'contended: %1$s is leased to writer %5$s for another %6$s ms',
-            'pass a longer wait_ms, or retry later'] END,
-        ROW(me.ns, me.key, NULL, NULL), r,
-        jsonb_build_object('n', left_ms, 'remaining_ms', left_ms,
-          'label', CASE WHEN left_ms > 0 THEN fence_internal.owners_label(r) END));
-    ELSIF ticket IS NULL THEN
-      ticket := fence_internal.take_ticket(me);
-      blocks := ticket > 1 AND rest IS NULL AND NOT fence_internal.may_block_owner();
-    END IF;
-    IF coalesce(ahead, 0) = 0 THEN
-      PERFORM pg_advisory_xact_lock_shared(fence_internal.turn_lock(me.ns, me.key));
-      -- After wait_ms it polls, so that it is refused as soon as the key has an owner.
-      earlier := CASE WHEN blocks AND fence_internal.ms_since(began) < wait_ms
-        THEN coalesce(earlier, fence_internal.earlier_ticket(me, ticket)) END;
-      blocks := earlier IS NOT NULL;
-    END IF;
-    IF earlier IS NULL THEN
-      -- Nothing can wake it, so it polls, less often the longer it has done so.
-      PERFORM pg_sleep(least(CASE WHEN has_turn OR left_ms > 0 THEN greatest(left_ms, 2) END,
-        patience_ms, 2 + fence_internal.ms_since(polls_since) / 10, 50) / 1000.0);
-    ELSIF fence_internal.await_ticket(me, earlier, wait_ms - fence_internal.ms_since(began))
-      OR fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key))
-    THEN
-      earlier := NULL;
-      polls_since := clock_timestamp();
-    END IF;
-    -- Only a failed send tells a function that its client has gone. Such a waiter would keep the
-    -- key idle for a whole lease.
-    IF fence_internal.notices_due(began) > told THEN
-      IF lease_ms IS NULL THEN
-        PERFORM fence_internal.check_deadlock(me);
-      ELSE
-        RAISE NOTICE 'fence_acquire is waiting for the key';
-      END IF;
-      told := fence_internal.notices_due(began);
-    END IF;
-    IF blocks THEN
-      PERFORM fence_internal.check_statement_timeout(began);
-    END IF;
-    IF rest IS NOT NULL THEN
-      locked := false;
-      RETURN;
-    END IF;
+    checks := fence_internal.check_wait(asked, true, checks);
   END LOOP;
-  IF ticket IS NOT NULL AND lease_ms IS NOT NULL THEN
+  RETURN ROW(false, r, ticket, s.ahead, rest, false);
+END $$;
+
+-- For a waiter that has locked the key.
+CREATE OR REPLACE FUNCTION fence_internal.end_wait(asked fence_internal.request, ticket integer)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.keep_lock(fence_internal.won_lock((asked.me).ns, (asked.me).key, ticket));
+  IF NOT asked.is_lock THEN
     RAISE NOTICE 'fence_acquire has finished waiting for the key';
     -- The notice before this one may be minutes old. If the client has gone since, its host needs a
     -- moment to reset the connection, so that the next notice fails.
-    IF fence_internal.ms_since(began) > 10000 THEN
+    IF fence_internal.ms_since(asked.began) > 10000 THEN
       PERFORM pg_sleep(0.01);
     END IF;
   END IF;
+END $$;
 
-  locked := true;
-  r := attempt.r;
-  evicted := 0;
-  IF fence_internal.was_asserted(me, r.holder) THEN
-    SELECT * INTO evicted, rest FROM fence_internal.begin_on_holders(me, NULL,
-      least(wait_ms - fence_internal.ms_since(began), fence_internal.setting_ms('commit_wait')));
+-- Waits for the caller's turn, and locks the key, whose record was r. Behind a claim that the
+-- installer cannot evict, it returns that instead. The wrapper then calls again, with the due_ms of
+-- its own attempt, and the caller's locks show the place that it has kept.
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.lock_in_turn(asked fence_internal.request,
+  r fence_internal.record,
+  due_ms bigint)
+RETURNS fence_internal.turn LANGUAGE plpgsql AS $$
+DECLARE
+  s fence_internal.standing := fence_internal.read_standing(asked, r, 1);
+  place fence_internal.queue_place;
+  attempt pg_catalog.record;
+  turn fence_internal.turn;
+BEGIN
+  IF due_ms IS NOT NULL THEN
+    place := fence_internal.read_queue(asked.me);
+  ELSIF s.left_ms = 0 OR asked.wait_ms > 0 THEN
+    place := fence_internal.find_place(asked.me, s.ahead);
   END IF;
-  IF ahead IS NOT NULL THEN
-    PERFORM fence_internal.leave_line(me, fence_internal.free_ms(r));
+  IF place.passes_line AND s.ahead > 0 THEN
+    s.ahead := 0;
+  END IF;
+  -- Most waits are so brief that the queue would cost more than they do.
+  IF fence_internal.has_turn(s) AND place.earlier IS NULL AND place.ticket IS NULL THEN
+    attempt := fence_internal.lock_if_free(asked.me, clock_timestamp(), 20);
+    IF attempt.locked THEN
+      RETURN ROW(true, attempt.r, place.ticket, s.ahead, turn.rest, false);
+    END IF;
+    r := fence_internal.read_record(asked.me);
+    s := fence_internal.read_standing(asked, r, s.ahead);
+  END IF;
+  IF place.ticket IS NULL THEN
+    PERFORM fence_internal.check_patience(asked, r, s, fence_internal.has_turn(s));
+    place := fence_internal.join_queue(asked.me, place);
+  END IF;
+  IF place.earlier IS NOT NULL THEN
+    PERFORM fence_internal.show_turn(asked.me, s.ahead);
+    s.ahead := fence_internal.wait_until_first(asked, place.earlier, s.ahead);
+  END IF;
+  turn := fence_internal.wait_as_first(asked, place.ticket, s.ahead, due_ms);
+  IF turn.locked THEN
+    PERFORM fence_internal.end_wait(asked, place.ticket);
+  END IF;
+  RETURN turn;
+END $$;
+-- fence_acquire, whose steps fence_lock shares.
+
+-- After lock_in_turn. Evicts the key's holders, and removes the places of the campaigns that were
+-- passed. rest is what is left of that eviction.
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.clear_key(asked fence_internal.request,
+  turn fence_internal.turn,
+  OUT evicted bigint, OUT rest fence_internal.eviction[])
+LANGUAGE plpgsql AS $$
+BEGIN
+  evicted := 0;
+  IF fence_internal.was_asserted(asked.me, (turn.r).holder) THEN
+    SELECT * INTO evicted, rest FROM fence_internal.begin_on_holders(asked.me, NULL,
+      least(asked.wait_ms - fence_internal.ms_since(asked.began),
+        fence_internal.setting_ms('commit_wait')));
+  END IF;
+  IF turn.ahead IS NOT NULL THEN
+    PERFORM fence_internal.leave_line(asked.me, fence_internal.free_ms(turn.r));
   END IF;
 END $$;
 
--- Takes the key, whose record was r. The other arguments are as for await_turn.
+-- Waits for the key, whose record was r, and takes it. due_ms is as for lock_in_turn, and
+-- remaining_ms is only reported. If a try gives up, the result is false.
 -- [no search_path]
-CREATE OR REPLACE FUNCTION fence_internal.take_in_turn(me fence_internal.claimant,
+CREATE OR REPLACE FUNCTION fence_internal.serve_request(asked fence_internal.request,
   r fence_internal.record,
-  lease_ms bigint, wait_ms bigint, began timestamptz, due_ms bigint, remaining_ms bigint)
+  due_ms bigint, remaining_ms bigint)
 RETURNS fence_internal.outcome LANGUAGE plpgsql AS $$
 DECLARE
+  me fence_internal.claimant := asked.me;
   minted pg_catalog.text := gen_random_uuid();
   evicted bigint := 0;
-  ticket integer;
   rest fence_internal.eviction[];
-  awaited pg_catalog.record;
+  turn fence_internal.turn;
+  cleared pg_catalog.record;
   taken pg_catalog.record;
 BEGIN
-  me.writer := fence_internal.writer_hash(minted);
   IF NOT (fence_internal.is_ownerless(r) AND fence_internal.lock_if_idle(r)) THEN
     PERFORM fence_internal.admit(me, 'own'),
       CASE WHEN NOT fence_internal.reads_latest() THEN fence_internal.check_isolation(me) END;
-    awaited := fence_internal.await_turn(me, lease_ms, wait_ms, least(began, clock_timestamp()),
-      due_ms);
-    rest := awaited.rest;
-    IF NOT awaited.locked THEN
-      RETURN ROW(NULL::jsonb, rest);
+    asked.began := least(asked.began, asked.arrival);
+    IF asked.is_try THEN
+      turn := fence_internal.lock_or_skip(asked, r, due_ms IS NULL);
+    ELSE
+      turn := fence_internal.lock_in_turn(asked, r, due_ms);
     END IF;
-    r := awaited.r;
-    evicted := awaited.evicted;
-    ticket := awaited.ticket;
+    IF NOT turn.locked THEN
+      RETURN ROW(CASE WHEN turn.skipped THEN jsonb 'false' END, turn.rest);
+    END IF;
+    r := turn.r;
+    cleared := fence_internal.clear_key(asked, turn);
+    evicted := cleared.evicted;
+    rest := cleared.rest;
   END IF;
-  taken := fence_internal.take_over(me, r, minted, coalesce(lease_ms, 0),
+  me.writer := fence_internal.writer_hash(minted);
+  taken := fence_internal.take_over(me, r, minted, asked.lease_ms,
     current_setting('application_name'), evicted);
-  IF ticket IS NOT NULL AND lease_ms IS NOT NULL THEN  -- over TCP, only the second send fails
+  IF turn.ticket IS NOT NULL AND NOT asked.is_lock THEN  -- over TCP, only the second send fails
     RAISE NOTICE 'fence_acquire has claimed the key';
   END IF;
   RETURN ROW(jsonb_build_object('epoch', taken.minted::text, 'writer', minted,
@@ -3874,7 +4150,8 @@ BEGIN
         'pass the longest time to wait in milliseconds, or 0 for no wait'], me.ns,
         me.key);
   END IF;
-  RETURN fence_internal.take_in_turn(me, r, lease_ms, wait_ms, began, due_ms, lease_ms);
+  RETURN fence_internal.serve_request(
+    ROW(me, false, false, lease_ms, wait_ms, began, clock_timestamp()), r, due_ms, lease_ms);
 END $$;
 
 -- [no search_path] It qualifies every name.
@@ -3908,24 +4185,23 @@ EXCEPTION WHEN SQLSTATE 'ZF016' THEN
   GET STACKED DIAGNOSTICS detail = PG_EXCEPTION_DETAIL;
   RETURN detail::jsonb || jsonb_build_object('owned', false);
 END $$;
+-- fence_lock and try_fence_lock, which take a key for one transaction.
 
--- [PUBLIC may execute] It checks what its released function does.
-CREATE OR REPLACE FUNCTION fence_internal.lock_for_transaction(invoker fence_internal.invoker,
-  namespace text,
-  key text, lease_ms bigint, wait_ms bigint, began timestamptz, due_ms bigint)
-RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
+-- Raises the errors that do not depend on whether the key is free. Returns whether this transaction
+-- has taken the key, and owns it still. r is the key's record.
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.check_lock(me fence_internal.claimant,
+  r fence_internal.record,
+  lease_ms bigint, wait_ms bigint)
+RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
-  me fence_internal.claimant := ROW(namespace, key, 0::bigint, NULL::bytea);
-  r fence_internal.record := fence_internal.read_record(me);
+  a fence_internal.assertion;
 BEGIN
-  IF NOT fence_internal.may_call(invoker, 'fence.fence_lock(text, text, bigint, bigint)') THEN
-    PERFORM fence_internal.refuse_call('fence.fence_lock(text, text, bigint, bigint)');
-  END IF;
   -- A key that has a record has a valid name.
   IF (lease_ms BETWEEN 100 AND 86400000 AND r.key IS NOT NULL
     AND wait_ms BETWEEN 0 AND 86400000 AND fence_internal.reads_latest()) IS NOT TRUE
   THEN
-    PERFORM fence_internal.arguments(namespace, key),
+    PERFORM fence_internal.arguments(me.ns, me.key),
       fence_internal.require(lease_ms BETWEEN 100 AND 86400000,
         ARRAY['ZF010', 'out_of_range: lease_ms must be an integer from 100 to 86400000',
           'pass the longest time in milliseconds that the transaction needs, or leave it out for'
@@ -3939,15 +4215,34 @@ BEGIN
         ' snapshot could miss the previous holder''s last writes',
         'begin the transaction with BEGIN ISOLATION LEVEL READ COMMITTED'], me.ns, me.key);
   END IF;
-  IF pg_current_xact_id_if_assigned() IS NOT NULL THEN
-    SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;  -- An append then has its assertion.
-    PERFORM fence_internal.require((fence_internal.own_assertion(me)).claimed IS NOT FALSE,
-      ARRAY['ZF012',
-        'configuration: cannot lock %1$s because this transaction has already asserted it',
-        'leave out fence_lock where you own the key, as inside an owner''s block of a client'],
-        me.ns, me.key);
+  IF pg_current_xact_id_if_assigned() IS NULL THEN
+    RETURN false;
   END IF;
-  RETURN fence_internal.take_in_turn(me, r, NULL, wait_ms, began, due_ms, lease_ms);
+  SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;  -- An append then has its assertion.
+  a := fence_internal.own_assertion(me);
+  PERFORM fence_internal.require(a.claimed IS NOT FALSE, ARRAY['ZF012',
+    'configuration: cannot lock %1$s because this transaction has already asserted it',
+    'leave out fence_lock where you own the key, as inside an owner''s block of a client'], me.ns,
+    me.key);
+  RETURN (NOT a.released AND r.writer IS NOT NULL AND r.deleted_at IS NULL) IS TRUE;
+END $$;
+
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE OR REPLACE FUNCTION fence_internal.lock_for_transaction(invoker fence_internal.invoker,
+  namespace text,
+  key text, lease_ms bigint, wait_ms bigint, began timestamptz, due_ms bigint)
+RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := ROW(namespace, key, 0::bigint, NULL::bytea);
+  r fence_internal.record := fence_internal.read_record(me);
+  ignored boolean;  -- an assignment costs less than PERFORM
+BEGIN
+  IF NOT fence_internal.may_call(invoker, 'fence.fence_lock(text, text, bigint, bigint)') THEN
+    PERFORM fence_internal.refuse_call('fence.fence_lock(text, text, bigint, bigint)');
+  END IF;
+  ignored := fence_internal.check_lock(me, r, lease_ms, wait_ms);
+  RETURN fence_internal.serve_request(
+    ROW(me, true, false, 0::bigint, wait_ms, began, clock_timestamp()), r, due_ms, lease_ms);
 END $$;
 
 -- It stores what an acquire without a lease does. Only the deadline lock shows its lease, which
@@ -3974,6 +4269,123 @@ BEGIN
     RETURN CASE WHEN pg_catalog.pg_advisory_xact_lock_shared(fence_internal.deadline_lock(lease_ms))
       IS NOT NULL THEN done.result END;
   EXCEPTION WHEN OTHERS THEN
+    RAISE;
+  END;
+END $$;
+
+-- Whether another transaction holds the key and keeps it. One that is past its lease and has been
+-- idle for evict_after is terminated. If the installer cannot do that, rest names it.
+--
+-- Only a claimant with a deadline lock is a holder. A sweep or a rival's attempt has the key's lock
+-- too, but may leave the key free.
+CREATE OR REPLACE FUNCTION fence_internal.look_at_holder(me fence_internal.claimant,
+  OUT stays boolean,
+  OUT rest fence_internal.eviction[])
+LANGUAGE plpgsql AS $$
+DECLARE
+  wanted bigint := fence_internal.key_lock(me.ns, me.key);
+  listed_at pg_catalog.timestamptz := clock_timestamp();
+  after_ms bigint;
+  holder pg_catalog.record;
+  round pg_catalog.record;
+BEGIN
+  SELECT l.pid, max(l.id) FILTER (WHERE l.id <> wanted) AS deadline INTO holder
+  FROM fence_internal.hold AS l
+  WHERE l.pid <> pg_backend_pid() AND (l.id = wanted OR fence_internal.is_deadline_lock(l.id))
+  GROUP BY l.pid HAVING bool_or(l.id = wanted) AND bool_or(l.id <> wanted);
+  stays := FOUND;
+  IF holder.deadline < fence_internal.deadline_lock(0) THEN
+    after_ms := fence_internal.setting_ms('evict_after');
+    round := fence_internal.terminate_idle(me, ARRAY[holder.pid], listed_at, after_ms);
+    stays := round.spared IS NOT NULL OR round.unreached <> '{}';
+    rest := CASE WHEN round.unreached <> '{}' THEN ARRAY[ROW(me, round.unreached, listed_at,
+      after_ms, NULL, fence_internal.grace_ms())::fence_internal.eviction] END;
+  END IF;
+END $$;
+
+-- lock_in_turn for a try. Unless it locks the key, it keeps no lock. Only the first call looks at
+-- the holder, because the wrapper calls again only after it has dealt with that session.
+--
+-- The takeover stays outside the block below, where it would take a subtransaction ID. More than 64
+-- of those in one transaction slow every session of the server.
+CREATE OR REPLACE FUNCTION fence_internal.lock_or_skip(asked fence_internal.request,
+  r fence_internal.record,
+  first_try boolean, OUT turn fence_internal.turn)
+LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := asked.me;
+  s fence_internal.standing := fence_internal.read_standing(asked, r, 1);
+  place fence_internal.queue_place;
+  holder pg_catalog.record;
+BEGIN
+  turn.locked := false;
+  turn.skipped := true;
+  IF s.left_ms > 0 THEN
+    RETURN;
+  END IF;
+  place := fence_internal.find_place(me, s.ahead);
+  IF place.earlier IS NOT NULL OR s.ahead > 0 AND place.passes_line IS NOT TRUE THEN
+    RETURN;
+  ELSIF first_try AND fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
+    holder := fence_internal.look_at_holder(me);
+    IF holder.stays THEN
+      turn.rest := holder.rest;
+      RETURN;
+    END IF;
+  END IF;
+  BEGIN
+    turn := fence_internal.lock_in_turn(asked, r, NULL);
+    IF NOT turn.locked THEN
+      RAISE SQLSTATE 'ZF016';  -- only a rollback releases the ticket
+    END IF;
+  EXCEPTION WHEN SQLSTATE 'ZF016' THEN
+  END;
+END $$;
+
+-- The result is that of fence_lock if this call has taken the key, and otherwise true or false.
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE OR REPLACE FUNCTION fence_internal.try_for_transaction(invoker fence_internal.invoker,
+  namespace text,
+  key text, lease_ms bigint, began timestamptz, due_ms bigint)
+RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := ROW(namespace, key, 0::bigint, NULL::bytea);
+  r fence_internal.record := fence_internal.read_record(me);
+BEGIN
+  PERFORM fence_internal.require_call(invoker, 'fence.try_fence_lock(text, text, bigint)');
+  IF fence_internal.check_lock(me, r, lease_ms, 0) THEN
+    PERFORM fence_internal.admit(me, 'own');
+    RETURN ROW(jsonb 'true', NULL::fence_internal.eviction[]);
+  END IF;
+  RETURN fence_internal.serve_request(
+    ROW(me, true, true, 0::bigint, 0::bigint, began, clock_timestamp()), r, due_ms, lease_ms);
+END $$;
+
+CREATE OR REPLACE FUNCTION fence.try_fence_lock(namespace text, key text,
+  lease_ms bigint DEFAULT 30000)
+RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  began pg_catalog.timestamptz := clock_timestamp();
+  due_ms bigint;
+  done fence_internal.outcome;
+  round pg_catalog.record;
+BEGIN
+  LOOP
+    done := fence_internal.try_for_transaction(current_user, namespace, key, lease_ms, began,
+      due_ms);
+    IF done.evictions IS NOT NULL THEN
+      round := fence_internal.evict_as_caller(done.evictions);
+      due_ms := round.due_ms;
+      CONTINUE WHEN done.result = 'false' AND round.evicted > 0;
+    END IF;
+    EXIT WHEN done.result IS NOT NULL;
+  END LOOP;
+  IF jsonb_typeof(done.result) = 'boolean' THEN
+    RETURN done.result;
+  END IF;
+  BEGIN
+    RETURN pg_advisory_xact_lock_shared(fence_internal.deadline_lock(lease_ms)) IS NOT NULL;
+  EXCEPTION WHEN OTHERS THEN  -- see keep_lock
     RAISE;
   END;
 END $$;
@@ -7103,6 +7515,57 @@ BEGIN
   PERFORM fence_internal.begin_on_earlier_owners(owners);
 END $$;
 
+CREATE OR REPLACE FUNCTION fence_internal.take_ticket(me fence_internal.claimant,
+  OUT ticket integer)
+LANGUAGE plpgsql AS $$
+BEGIN
+  ticket := (fence_internal.join_queue(me, fence_internal.read_queue(me))).ticket;
+END $$;
+
+CREATE OR REPLACE FUNCTION fence_internal.earlier_ticket(me fence_internal.claimant,
+  own_ticket integer)
+RETURNS integer LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN (fence_internal.read_queue(me)).earlier;
+END $$;
+
+CREATE OR REPLACE FUNCTION fence_internal.is_first(me fence_internal.claimant, own_ticket integer)
+RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN (fence_internal.find_place(me, 0)).earlier IS NULL;
+END $$;
+
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.await_turn(me fence_internal.claimant, lease_ms bigint,
+  wait_ms bigint, began timestamptz, due_ms bigint, OUT locked boolean, OUT r fence_internal.record,
+  OUT evicted bigint, OUT rest fence_internal.eviction[], OUT ticket integer)
+LANGUAGE plpgsql AS $$
+DECLARE
+  asked fence_internal.request :=
+    ROW(me, lease_ms IS NULL, false, coalesce(lease_ms, 0), wait_ms, began, clock_timestamp());
+  turn fence_internal.turn :=
+    fence_internal.lock_in_turn(asked, fence_internal.read_record(me), due_ms);
+BEGIN
+  locked := turn.locked;
+  r := turn.r;
+  rest := turn.rest;
+  ticket := turn.ticket;
+  IF locked THEN
+    SELECT * INTO evicted, rest FROM fence_internal.clear_key(asked, turn);
+  END IF;
+END $$;
+
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.take_in_turn(me fence_internal.claimant,
+  r fence_internal.record,
+  lease_ms bigint, wait_ms bigint, began timestamptz, due_ms bigint, remaining_ms bigint)
+RETURNS fence_internal.outcome LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN fence_internal.serve_request(
+    ROW(me, lease_ms IS NULL, false, coalesce(lease_ms, 0), wait_ms, began, clock_timestamp()), r,
+    due_ms, remaining_ms);
+END $$;
+
 CREATE OR REPLACE FUNCTION fence_internal.await_key(me fence_internal.claimant, wait_ms bigint,
   OUT r fence_internal.record, OUT evicted bigint, OUT ticket integer)
 LANGUAGE plpgsql AS $$
@@ -7174,6 +7637,7 @@ BEGIN ATOMIC
     ('fence_acquire',              'write', true,  true),
     ('try_fence_acquire',          'write', true,  true),
     ('fence_lock',                 'write', true,  true),
+    ('try_fence_lock',             'write', true,  true),
     ('fence_renew',                'write', true,  true),
     ('fence_release',              'write', true,  true),
     ('fence_campaign',             'write', true,  true),
@@ -7443,6 +7907,8 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
   UNION ALL
   SELECT 'EXECUTE', format('FUNCTION %s', p.oid::regprocedure) FROM unnest(ARRAY[
     'fence_internal.escaped(text)',
+    'fence_internal.acquire(fence_internal.invoker, text, text, bigint, bigint, timestamptz,'
+      ' bigint)',
     'fence_internal.run_campaign(fence_internal.invoker, text, text, text, bigint, text, boolean)',
     'fence_internal.depose(fence_internal.invoker, text, text, bigint, timestamptz, bigint)',
     'fence_internal.keys_listed()',
@@ -7526,14 +7992,14 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.lock_for_protect(regclass)',
     'fence_internal.pending_trim(text, text)',
     'fence_internal.ms_since(timestamptz)',
-    'fence_internal.acquire(fence_internal.invoker, text, text, bigint, bigint, timestamptz,'
-      ' bigint)',
-    'fence_internal.lock_for_transaction(fence_internal.invoker, text, text, bigint, bigint,'
-      ' timestamptz, bigint)',
     'fence_internal.sessions()',
     'fence_internal.is_stalled(fence_internal.claimant, integer, timestamptz, bigint)',
     'fence_internal.is_unchanged(integer, timestamptz)',
     'fence_internal.terminate_idle(fence_internal.claimant, integer[], timestamptz, bigint)',
+    'fence_internal.lock_for_transaction(fence_internal.invoker, text, text, bigint, bigint,'
+      ' timestamptz, bigint)',
+    'fence_internal.try_for_transaction(fence_internal.invoker, text, text, bigint, timestamptz,'
+      ' bigint)',
     'fence_internal.passes(regclass, text, boolean, boolean)',
     'fence_internal.owned_columns(regclass)',
     'fence_internal.check_update(regclass, text, text[], text[], record, record)',
@@ -7570,6 +8036,9 @@ RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
   marked pg_catalog.regprocedure[] := ARRAY[
     'fence_internal.is_restricted()',
+    'fence_internal.clear_key(fence_internal.request, fence_internal.turn)',
+    'fence_internal.serve_request(fence_internal.request, fence_internal.record, bigint, bigint)',
+    'fence.fence_acquire(text, text, bigint, bigint)',
     'fence_internal.check_unrestricted()',
     'fence_internal.grantee(text, boolean)',
     'fence_internal.admit(fence_internal.claimant, text)',
@@ -7635,6 +8104,9 @@ DECLARE
     'fence_internal.renew_one(fence_internal.claimant, bigint, text[])',
     'fence_internal.begin_on_earlier_owners(jsonb)',
     'fence.fence_renew_many(jsonb, bigint)',
+    'fence_internal.await_turn(fence_internal.claimant, bigint, bigint, timestamptz, bigint)',
+    'fence_internal.take_in_turn(fence_internal.claimant, fence_internal.record, bigint, bigint,'
+      ' timestamptz, bigint, bigint)',
     'fence_internal.mirrored_subscription()',
     'fence_internal.owners_label(fence_internal.record)',
     'fence_internal.own_assertion(fence_internal.claimant)',
@@ -7642,13 +8114,13 @@ DECLARE
     'fence_internal.take_over(fence_internal.claimant, fence_internal.record, text, bigint, text,'
       ' bigint)',
     'fence_internal.lock_if_idle(fence_internal.record)',
-    'fence_internal.await_turn(fence_internal.claimant, bigint, bigint, timestamptz, bigint)',
-    'fence_internal.take_in_turn(fence_internal.claimant, fence_internal.record, bigint, bigint,'
-      ' timestamptz, bigint, bigint)',
-    'fence.fence_acquire(text, text, bigint, bigint)',
+    'fence_internal.find_place(fence_internal.claimant, bigint)',
+    'fence_internal.check_lock(fence_internal.claimant, fence_internal.record, bigint, bigint)',
     'fence.fence_lock(text, text, bigint, bigint)',
     'fence_internal.latest_protection(regclass)',
-    'fence_internal.is_overridden(regclass)'
+    'fence_internal.is_overridden(regclass)',
+    'fence_internal.read_standing(fence_internal.request, fence_internal.record, bigint)',
+    'fence_internal.lock_in_turn(fence_internal.request, fence_internal.record, bigint)'
   ];
   changed pg_catalog.regprocedure[];
   one pg_catalog.regprocedure;
@@ -9369,6 +9841,11 @@ COMMENT ON FUNCTION fence.fence_lock(text, text, bigint, bigint) IS
   ' after lease_ms (100 to 86400000), and only if it is idle. Raises ZF016 if the key is still'
   ' taken, and ZF012 where fence_acquire does, above READ COMMITTED, or if the transaction has'
   ' asserted the key without taking it.';
+COMMENT ON FUNCTION fence.try_fence_lock(text, text, bigint) IS
+'Takes and asserts a key like fence_lock and returns true, or returns false at once if another'
+  ' transaction has the key, a lease runs, or a caller waits for it. It evicts a holder that is'
+  ' past its lease_ms (100 to 86400000) and idle. If this transaction has already taken the key,'
+  ' it returns true and changes nothing. Raises the errors of fence_lock, except ZF016.';
 COMMENT ON FUNCTION fence.fence_renew(text, text, bigint, text, bigint) IS
 'Extends the owner''s lease to at least lease_ms (0, or 100 to 86400000) from the commit, and'
   ' returns {"remaining_ms"}. Raises one of ZF001 to ZF004 if the epoch and writer do not own the'

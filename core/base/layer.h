@@ -120,6 +120,7 @@ enum class Layer {
   depose_epoch,        // fence_depose with an epoch ends only that one
   purge_keeps_logs,    // a released key that had an entry is not purged
   honours_open,        // PostgreSQL: an uncommitted acquire is not evicted before its deadline
+  latest_deadline,     // PostgreSQL: a waiter reads a claimant's deadline again before it evicts
   lock_stays_open,     // PostgreSQL: fence_lock does not commit at the head of a pipeline
   renewal_locks,       // PostgreSQL: fence_renew_many renews no key that is being claimed
   awaits_renewer,      // PostgreSQL: and a takeover waits for its uncommitted renewal

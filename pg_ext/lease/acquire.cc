@@ -1,11 +1,12 @@
-// fence_acquire, try_fence_acquire and fence_lock. Callers queue on the lock that delegation_grant
-// queues on. The first of them sleeps until the lease ends and the campaigns that came before it
-// have had their turn, and then claims the key.
+// fence_acquire and fence_lock, and the functions that try them. Callers queue on the lock that
+// delegation_grant queues on. The first of them sleeps until the lease ends and the campaigns that
+// came before it have had their turn, and then claims the key.
 #include "core/base/layer.h"
 #include "pg_ext/base/clock.h"
 #include "pg_ext/base/json.h"
 #include "pg_ext/lease/line.h"
 #include "pg_ext/lease/takeover.h"
+#include "pg_ext/txn/lease_changes.h"
 #include "pg_ext/txn/transaction.h"
 
 extern "C" {
@@ -61,6 +62,18 @@ class Acquisition {
       leave_line(name_, nobody.writer, takeover_.free_ms());
     }
     return free;
+  }
+
+  // As wait() with a wait_ms of 0, except that it does not wait for a busy holder to become idle.
+  bool try_once() {
+    if (has_honoured_claim(name_.hash)) {
+      return false;
+    }
+    if (has_open_claim(name_.hash) &&
+        !(has_turn() && evict_paused_claim(name_, eviction_deadline()))) {
+      return false;
+    }
+    return wait();
   }
 
  private:
@@ -205,6 +218,27 @@ Datum acquire(FunctionCallInfo call, bool tried) {
   return take_in_turn(&takeover, name, lease_ms, wait_ms, tried);
 }
 
+// The errors of a lock that do not depend on whether the key is free.
+void admit_lock(const RecordName& name) {
+  admit_takeover(name);
+  if (IsolationUsesXactSnapshot()) {
+    raise_error(about(name, lock_isolation));
+  }
+  if (is_only_asserted_here(name)) {  // It would wait for its own lease.
+    raise_error(about(name, lock_of_asserted));
+  }
+}
+
+// A transaction that has deposed the key's owner, or has deleted or released the key, still has the
+// key's lock, but is not its owner.
+bool is_taken_here(const RecordName& name) {
+  if (!is_claimed_here(name)) {
+    return false;
+  }
+  const Record record = read_record(name, Reading::glance).ownership();
+  return record.state == RecordState::live && !is_released_here(name, record.epoch);
+}
+
 }  // namespace
 
 FENCE_FUNCTION(fence_pg_acquire) { return acquire(fcinfo, false); }
@@ -218,17 +252,30 @@ FENCE_FUNCTION(fence_pg_lock) {
   const RecordName name = arguments.record_name();
   const int64_t lease_ms = arguments.judged(2, judge_lock_lease_ms);
   const int64_t wait_ms = arguments.judged(3, judge_lease_wait_ms);
-  admit_takeover(name);
-  if (IsolationUsesXactSnapshot()) {
-    raise_error(about(name, lock_isolation));
-  }
-  if (is_only_asserted_here(name)) {  // It would wait for its own lease.
-    raise_error(about(name, lock_of_asserted));
-  }
+  admit_lock(name);
   // A stored lease would outlive a failover, and its release would fill the history.
   Takeover takeover(fcinfo, name, 0);
   takeover.hold_for_transaction(lease_ms);
   return take_in_turn(&takeover, name, lease_ms, wait_ms, false);
+}
+
+// (namespace, key, lease_ms)
+FENCE_FUNCTION(fence_pg_try_lock) {
+  check_not_doomed();
+  Arguments arguments(fcinfo);
+  const RecordName name = arguments.record_name();
+  const int64_t lease_ms = arguments.judged(2, judge_lock_lease_ms);
+  admit_lock(name);
+  if (is_taken_here(name)) {
+    PG_RETURN_BOOL(true);
+  }
+  Takeover takeover(fcinfo, name, 0);
+  takeover.hold_for_transaction(lease_ms);
+  if (!Acquisition(&takeover, name, 0).try_once()) {
+    PG_RETURN_BOOL(false);
+  }
+  takeover.take(new_writer().hash, application_name);
+  PG_RETURN_BOOL(true);
 }
 
 }  // namespace fence

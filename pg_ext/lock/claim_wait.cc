@@ -12,6 +12,23 @@ namespace {
 
 int time_left(int64_t deadline) { return static_cast<int>(Max(deadline - monotonic_ms(), 1)); }
 
+// The claimant's deadline rises if it takes another key. So from shortly before that deadline, the
+// wait ends now and then to read it again.
+bool wait_in_slices(const LOCKTAG& opener, int64_t deadline) {
+  const int64_t slice_ms = settings.evict_after / 2;
+  if (LockTimeout > 0) {
+    deadline = Min(deadline, monotonic_ms() + LockTimeout);
+  }
+  bool held = false;
+  do {
+    const int64_t due = Max(read_claimants_deadline() - slice_ms, monotonic_ms() + slice_ms);
+    held =
+        try_hold_lock_for(opener, ShareLock,
+                          time_left(layer(Layer::latest_deadline) ? Min(due, deadline) : deadline));
+  } while (!held && monotonic_ms() < deadline);
+  return held;
+}
+
 // Unlike the key's own lock, this tag never passes to another claimant while it is waited for.
 void wait_for_opener(const RecordName& name, const VirtualTransactionId& id, Waiting waiting,
                      int64_t deadline) {
@@ -20,9 +37,10 @@ void wait_for_opener(const RecordName& name, const VirtualTransactionId& id, Wai
   PG_TRY();
   {
     if (waiting != Waiting::acquire) {
+      read_claimants_deadline();
       hold_lock_for(tag, ShareLock, time_left(deadline));
       let_go(tag, ShareLock);
-    } else if (try_hold_lock_for(tag, ShareLock, time_left(deadline))) {
+    } else if (wait_in_slices(tag, deadline)) {
       let_go(tag, ShareLock);
     }
   }
@@ -51,12 +69,16 @@ void check_waited(int64_t waited_ms, int64_t bound_ms) {
   }
 }
 
-// For a caller that cannot watch the claimant itself. The watch outlasts the call, because a
-// claimant in an unfinished pipeline does not show since when it has been idle.
-bool evict_if_due(const RecordName& name, const VirtualTransactionId& id) {
-  static IdleWatch watch;
-  return watch.is_due(id) && layer(Layer::ends_idle) && monotonic_ms() >= honoured_until(id) &&
-         watch.end_holder(name);
+// Only an idle session shows since when it has waited for its client. One that waits within a
+// statement or pipeline is watched, until it is due or makes progress.
+bool watch_until_due(IdleWatch* watch, const VirtualTransactionId& id) {
+  bool due = watch->is_due(id);
+  const int64_t since = watch->since();
+  while (!due && since != 0 && watch->since() == since && !compat::find_state(id).is_idle) {
+    nap();
+    due = watch->is_due(id);
+  }
+  return due;
 }
 
 // honoured_until() for callers that poll. It only decides how long they wait, so it may be a
@@ -75,8 +97,25 @@ int64_t recently_honoured_until(const VirtualTransactionId& id) {
   return last.until;
 }
 
-// Takes a lock that claimants of the key hold. Only one that has no opener tag is polled for: it is
-// alone in its transaction, so it cannot be part of a deadlock.
+bool evict_if_due(IdleWatch* watch, const RecordName& name, const VirtualTransactionId& id) {
+  return watch->is_due(id) && layer(Layer::ends_idle) &&
+         monotonic_ms() >= recently_honoured_until(id) && monotonic_ms() >= honoured_until(id) &&
+         watch->end_holder(name);
+}
+
+// A commit cannot wait in slices, because it cannot begin the subtransaction that would catch their
+// timeouts. If it may have to evict a claimant that has a deadline, it polls instead, unless that
+// claimant is blocked and so may be in a deadlock with it.
+bool must_poll(const VirtualTransactionId& id, Waiting waiting, int64_t deadline) {
+  if (waiting == Waiting::acquire || waiting == Waiting::rival || is_blocked(id)) {
+    return false;
+  }
+  const int64_t until = recently_honoured_until(id);
+  return until > 0 && until < deadline && layer(Layer::latest_deadline);
+}
+
+// Takes a lock that claimants of the key hold. It always polls for one that has no opener tag,
+// which is alone in its transaction, and so cannot be part of a deadlock.
 bool hold_behind_claims(const LOCKTAG& tag, LOCKMODE mode, const RecordName& name, Waiting waiting,
                         int64_t deadline, const Recheck& recheck) {
   const int64_t begin = monotonic_ms();
@@ -91,7 +130,10 @@ bool hold_behind_claims(const LOCKTAG& tag, LOCKMODE mode, const RecordName& nam
       return false;
     }
     if (waiting == Waiting::campaign) {
-      evicted = evicted || (holders.count > 0 && evict_if_due(name, id));
+      // This watch outlasts the call, because a claimant in an unfinished pipeline does not show
+      // since when it has been idle.
+      static IdleWatch between_polls;
+      evicted = evicted || (holders.count > 0 && evict_if_due(&between_polls, name, id));
       if (!evicted && holders.count > 0) {
         return false;
       }
@@ -99,12 +141,13 @@ bool hold_behind_claims(const LOCKTAG& tag, LOCKMODE mode, const RecordName& nam
       continue;
     }
     check_waited(monotonic_ms() - begin, gives_up ? INT64_MAX : deadline - begin);
-    if (holders.count > 0 && is_held_by_another(opener_tag(name.hash, id))) {
+    if (holders.count > 0 && is_held_by_another(opener_tag(name.hash, id)) &&
+        !must_poll(id, waiting, deadline)) {
       wait_for_opener(name, id, waiting, deadline);
       continue;
     }
-    if (holders.count > 0 && watch.is_due(id)) {
-      watch.end_holder(name);
+    if (holders.count > 0) {
+      evict_if_due(&watch, name, id);
     }
     nap();
   }
@@ -141,6 +184,22 @@ bool has_honoured_claim(uint64_t hash) {
       holders.count > 0 && monotonic_ms() < recently_honoured_until(holders.ids[0]);
   pfree(holders.ids);
   return honoured;
+}
+
+bool evict_paused_claim(const RecordName& name, int64_t deadline) {
+  const Holders holders = find_holders(claim_queue_tag(name.hash), ExclusiveLock);
+  const VirtualTransactionId id = holders.ids[0];
+  pfree(holders.ids);
+  const auto is_open = [&] {
+    return holders.count > 0 && is_held_by_another(opener_tag(name.hash, id));
+  };
+  IdleWatch watch;
+  const bool evicted = is_open() && may_terminate(id) && watch_until_due(&watch, id) &&
+                       evict_if_due(&watch, name, id);
+  while (evicted && is_open() && monotonic_ms() < deadline) {
+    nap();
+  }
+  return !is_open();
 }
 
 void show_row_claim(uint64_t hash) {

@@ -48,6 +48,11 @@ bool has_open_claim(uint64_t hash);
 // Whether that claim is an acquire, campaign or depose whose deadline has not passed.
 bool has_honoured_claim(uint64_t hash);
 
+// For a caller that does not wait for a healthy claimant. Terminates the session that has an open
+// claim of the key, if its deadline has passed and it has been idle for fence.evict_after. Returns
+// whether that claim has ended. It waits until `deadline` for a terminated session to exit.
+bool evict_paused_claim(const RecordName& name, int64_t deadline);
+
 // Returns when no other session has an open claim of the key. Gives up as enter_claim_queue().
 bool wait_for_open_claims(const RecordName& name, int64_t deadline, const Recheck& recheck = {},
                           Waiting waiting = Waiting::writer);

@@ -14,6 +14,7 @@ extern "C" {
 #include "storage/lmgr.h"
 #include "utils/guc.h"
 #include "utils/syscache.h"
+#include "utils/timeout.h"
 #include "utils/wait_event.h"
 }
 
@@ -132,6 +133,7 @@ void hold_lock_for(const LOCKTAG& tag, LOCKMODE mode, int timeout_ms) {
 
 bool try_hold_lock_for(const LOCKTAG& tag, LOCKMODE mode, int timeout_ms) {
   const bool ours = LockTimeout == 0 || timeout_ms < LockTimeout;
+  const bool statement_is_timed = get_timeout_active(STATEMENT_TIMEOUT);
   ErrorData* error = catch_error([&] { hold_lock_for(tag, mode, Max(timeout_ms, 1)); });
   const bool held = compat::holds_lock(tag, mode);
   if (error != nullptr && !(ours && error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE)) {
@@ -139,6 +141,15 @@ bool try_hold_lock_for(const LOCKTAG& tag, LOCKMODE mode, int timeout_ms) {
       let_go(tag, mode);
     }
     ReThrowError(error);
+  }
+  // If both timeouts are pending, the server reports only the earlier one.
+  if (!held && statement_is_timed && !get_timeout_active(STATEMENT_TIMEOUT)) {
+    CHECK_FOR_INTERRUPTS();
+    ereport(ERROR, (errcode(ERRCODE_QUERY_CANCELED),
+                    errmsg("canceling statement due to statement timeout")));
+  }
+  if (error != nullptr) {
+    FreeErrorData(error);
   }
   return held;
 }

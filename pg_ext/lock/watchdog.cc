@@ -40,6 +40,8 @@ struct {
   Watched watched;
   Waiting waiting = Waiting::writer;
   int64_t spared_until = 0;  // see clock.h
+  // A claimant that has worked since then may have taken another key, with a later deadline.
+  int64_t read_at = INT64_MAX;
   TimestampTz blocked_since = 0;
   int64_t blocked_seen_ms = 0;
   int64_t next_check_ms = 0;  // after blocked_seen_ms
@@ -97,7 +99,8 @@ void check_claimant() {
                          : TimestampDifferenceMilliseconds(blocked_since, GetCurrentTimestamp());
   const bool stuck = blocked_ms > settings.evict_after + blocked_margin_ms &&
                      claimant.waiting == Waiting::rival && layer(Layer::ends_blocked);
-  const bool idle = one->idle.is_due(one->id, one->process) && layer(Layer::ends_idle);
+  const bool idle = one->idle.is_due(one->id, one->process) && layer(Layer::ends_idle) &&
+                    (one->idle.since() < claimant.read_at || !layer(Layer::latest_deadline));
   if ((idle || stuck) && monotonic_ms() >= claimant.spared_until) {
     evict(one, stuck ? blocked_ms : one->idle.idle_ms(), stuck);
   } else if (layer(Layer::early_deadlock)) {
@@ -254,10 +257,26 @@ void add_owner(const RecordName& name, const VirtualTransactionId& id, SubTransa
 }  // namespace
 
 void watch_claimant(const RecordName& name, const VirtualTransactionId& id, Waiting waiting) {
-  const int64_t spared_until = !may_terminate(id)          ? INT64_MAX
-                               : waiting == Waiting::rival ? 0
-                                                           : honoured_until(id);
-  with_timer_off([&] { claimant = {begin_watching(name, id), waiting, spared_until}; });
+  with_timer_off([&] { claimant = {begin_watching(name, id), waiting, INT64_MAX}; });
+}
+
+int64_t read_claimants_deadline() {
+  const VirtualTransactionId id = claimant.watched.id;
+  const int64_t now = monotonic_ms();
+  const int64_t spared_until = !may_terminate(id)                   ? INT64_MAX
+                               : claimant.waiting == Waiting::rival ? 0
+                                                                    : honoured_until(id);
+  with_timer_off([&] {
+    claimant.spared_until = spared_until;
+    // Only an acquire reads it again. The others must still evict a claim at a chosen epoch.
+    claimant.read_at = spared_until > 0 || claimant.waiting == Waiting::acquire ? now : INT64_MAX;
+  });
+  return spared_until;
+}
+
+bool is_blocked(const VirtualTransactionId& id) {
+  const PGPROC* process = find_process(id);
+  return process != nullptr && lock_wait_start(process) != 0;
 }
 
 void unwatch_claimant() {

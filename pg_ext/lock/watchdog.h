@@ -14,6 +14,14 @@ namespace fence {
 void watch_claimant(const RecordName& name, const VirtualTransactionId& id, Waiting waiting);
 void unwatch_claimant();
 
+// The timer cannot read locks, so it evicts nobody until this has read the watched claimant's
+// deadline, and afterwards only if the claimant has been idle since before that reading. Returns
+// the time (see clock.h) until which the claimant is spared.
+int64_t read_claimants_deadline();
+
+// Whether that transaction waits for a lock.
+bool is_blocked(const VirtualTransactionId& id);
+
 // Whether the takeover has committed, or is this transaction's own.
 enum class TakeoverState : unsigned char { committed, uncommitted };
 

@@ -34,7 +34,8 @@ const Reason passed_in_block = {
     Code::configuration,
     "Citus cannot route this call inside a transaction block, because it would not report a "
     "refused commit",
-    "make the call in autocommit mode, or connect to the node that stores the key"};
+    "connect to the node that stores the key, or make the call in autocommit mode; a lock needs "
+    "that node, because it would end with its statement"};
 const Reason not_together = {
     Code::configuration,
     "Fence's tables on this node are not distributed the way fence_distribute() set them up",

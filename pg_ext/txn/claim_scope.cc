@@ -25,10 +25,10 @@ const Reason snapshot_too_old = {
     "take the key in an autocommit statement of its own, then start a transaction and call "
     "fence_assert; or use READ COMMITTED"};
 
-const Reason too_many_keys = {Code::capacity,
-                              "cannot claim, renew or release more than %n keys in one transaction",
-                              "commit more often, claim them with one oplog_metadata_upsert_many, "
-                              "or raise max_locks_per_transaction"};
+const Reason too_many_keys = {
+    Code::capacity, "cannot claim, renew or release more than %n keys in one transaction",
+    "commit more often, or raise max_locks_per_transaction; if you "
+    "choose the epochs, one oplog_metadata_upsert_many can claim them all"};
 
 LOCKTAG own_opener_tag(uint64_t hash) { return opener_tag(hash, compat::own_transaction()); }
 
@@ -133,7 +133,7 @@ bool ClaimScope::lock_key(const RecordName& name, Waiting waiting, int64_t deadl
     return false;
   }
   hand_to_savepoint(claim_queue_tag(name.hash), ExclusiveLock);
-  show_deadline();  // first, because a waiter reads it once, when it finds the claim open
+  show_deadline();  // first, because a waiter reads it as soon as it finds the claim open
   show_open(name.hash);
   if (layer(Layer::claim_lock)) {
     hold_lock_in_savepoint(key_tag(name.hash), ExclusiveLock);

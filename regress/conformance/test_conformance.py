@@ -45,13 +45,15 @@ NEEDS_EXTENSION = {
 }
 NEEDS_0_3_0 = {"campaigns", "protect_settings", "test_reset"}
 NEEDS_0_4_0 = {"fence_shard", "history", "jobs"}
-NEEDS_0_8_0 = {"fence_lock"}
+NEEDS_0_9_0 = {"try_fence_lock"}
+NEEDS_0_8_0 = {"fence_lock"} | NEEDS_0_9_0
 NEEDS_0_6_0 = {"sweep", "sweep_extension"} | NEEDS_0_8_0
 EXCLUDED = {"not_upgraded_0_1_0": NEEDS_UPGRADE | NEEDS_0_3_0 | NEEDS_0_4_0 | NEEDS_0_6_0,
             "not_upgraded_0_2_0": NEEDS_0_3_0 | NEEDS_0_4_0 | NEEDS_0_6_0,
             "not_upgraded_0_3_0": NEEDS_0_4_0 | NEEDS_0_6_0,
             "not_upgraded_0_4_0": NEEDS_0_6_0, "not_upgraded_0_5_0": NEEDS_0_6_0,
             "not_upgraded_0_6_0": NEEDS_0_8_0, "not_upgraded_0_7_0": NEEDS_0_8_0,
+            "not_upgraded_0_8_0": NEEDS_0_9_0,
             "sql": NEEDS_EXTENSION, "sql_pinned": NEEDS_EXTENSION}
 
 

@@ -40,8 +40,8 @@ LAYERS = {
     "keeps_locks": {"(id) IS NOT NULL; EXCEPTION WHEN OTHERS THEN RAISE;": "(id) IS NOT NULL;"},
     "known_renewer": {"AND (bool_or(l.id = coalesce(": "AND (true OR bool_or(l.id = coalesce("},
     "lease_restarts": {"AND l.xmin = a.xmin RETURNING": "AND false RETURNING"},
-    "lock_deadline": {"(fence_internal.deadline_lock(lease_ms)) IS NOT NULL THEN done":
-                      "(0) IS NOT NULL THEN done"},
+    "lock_deadline": {"_shared(fence_internal.deadline_lock(lease_ms)) IS NOT NULL":
+                      "_shared(0) IS NOT NULL"},
     "lock_deadlock": {"PERFORM fence_internal.check_deadlock(me);": "NULL;"},
     "override_ends": {"AND (o.xact, o.began) = (pg_current_xact_id(), now())": ""},
     "override_owner": {"AND fence_internal.caller_owns(o.relation)": ""},

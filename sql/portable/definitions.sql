@@ -15,7 +15,11 @@
 \ir leases.sql
 \ir history.sql
 \ir tickets.sql
+\ir deadlocks.sql
 \ir takeover.sql
+\ir waiting.sql
+\ir acquire.sql
+\ir transaction-lock.sql
 \ir campaign.sql
 \ir renew-many.sql
 \ir logs.sql

@@ -233,8 +233,8 @@ BEGIN
     CASE WHEN a.writer = '' THEN @depose_honoured_ms ELSE lease_ms END));
 END $$;
 
--- The wrapper's part. evicted counts the key's holders. due_ms is when to look at the other
--- sessions again, which is at most a second from now.
+-- The wrapper's part. evicted counts the sessions that it has terminated. due_ms is when to look at
+-- the other sessions again, which is at most a second from now.
 -- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.evict_as_caller(evictions fence_internal.eviction[],
   OUT evicted bigint, OUT due_ms bigint)
@@ -254,6 +254,7 @@ BEGIN
         SELECT e.pids AS unreached INTO round;
       ELSE
         round := fence_internal.terminate_idle(e.me, e.pids, e.listed_at, e.after_ms);
+        evicted := evicted + coalesce(cardinality(round.evicted), 0);
         due_ms := least(due_ms, round.due_ms);
       END IF;
       IF round.unreached <> '{}' AND e.grace_ms IS NOT NULL THEN

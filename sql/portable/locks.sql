@@ -5,10 +5,12 @@
 --            exclusive  a claim, delete or release    waits for commits in progress
 --   holder   shared     an assertion                  lets a successor find it, and blocks nothing
 --   owner    exclusive  a trim, put or expected_last  orders the sessions of one owner
---   ticket   shared     a waiter in fence_acquire     shows its place in the queue
+--   ticket   shared     a waiting acquire or lock     shows its place in the queue
 --            exclusive  the next one, for an instant  waits until that place is left
---   waiting  shared     a waiter in fence_acquire     shows that there is a queue
+--   waiting  shared     a waiting acquire or lock     shows that there is a queue
 --   turn     shared     the same                      shows that no earlier campaign is left
+--   won      shared     the same, once it has the key tells the next one that it is now first
+--   deadlock shared     the first waiter              makes the others check for a deadlock
 --   deadline shared     an acquire, lock or depose    shows until when it is not evicted
 --   renewing shared     fence_renew_many              shows that it may hold rows of leases
 --   renewer  shared     the same, under a savepoint   shows which session has that subtransaction
@@ -45,6 +47,13 @@ RETURN fence_internal.key_lock(ns, key) # 2;
 CREATE FUNCTION fence_internal.lease_lock(key_lock bigint) RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN key_lock # 3;
 
+CREATE FUNCTION fence_internal.deadlock_lock(ns text, key text) RETURNS bigint IMMUTABLE
+LANGUAGE sql RETURN fence_internal.key_lock(ns, key) # 4;
+
+CREATE FUNCTION fence_internal.won_lock(ns text, key text, ticket integer)
+RETURNS bigint IMMUTABLE LANGUAGE sql
+RETURN hashint4extended(ticket, fence_internal.key_lock(ns, key));
+
 -- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.renewing_lock() RETURNS bigint IMMUTABLE LANGUAGE sql
 RETURN hashtextextended('fence renewing', 0);
@@ -61,6 +70,10 @@ RETURN hashtextextended('fence revoke', 0);
 CREATE FUNCTION fence_internal.deadline_lock(after_ms bigint) RETURNS bigint LANGUAGE sql
 RETURN (hashtextextended('fence deadline', 0) >> 40 << 40)
   + ((date_part('epoch', clock_timestamp()) * 1000)::bigint + after_ms) / 64;
+
+-- Whether the lock is a deadline lock, even if its time has passed.
+CREATE FUNCTION fence_internal.is_deadline_lock(id bigint) RETURNS boolean IMMUTABLE LANGUAGE sql
+RETURN id >> 40 = hashtextextended('fence deadline', 0) >> 40;
 
 -- Whether no other session has the lock. Unlike pg_locks, this costs the same however many locks
 -- the server has. Only a session-level lock can be released at once, and no interrupt is served

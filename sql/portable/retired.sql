@@ -84,6 +84,54 @@ BEGIN
   PERFORM fence_internal.begin_on_earlier_owners(owners);
 END $$;
 
+CREATE FUNCTION fence_internal.take_ticket(me fence_internal.claimant, OUT ticket integer)
+LANGUAGE plpgsql AS $$
+BEGIN
+  ticket := (fence_internal.join_queue(me, fence_internal.read_queue(me))).ticket;
+END $$;
+
+CREATE FUNCTION fence_internal.earlier_ticket(me fence_internal.claimant, own_ticket integer)
+RETURNS integer LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN (fence_internal.read_queue(me)).earlier;
+END $$;
+
+CREATE FUNCTION fence_internal.is_first(me fence_internal.claimant, own_ticket integer)
+RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN (fence_internal.find_place(me, 0)).earlier IS NULL;
+END $$;
+
+-- [no search_path]
+CREATE FUNCTION fence_internal.await_turn(me fence_internal.claimant, lease_ms bigint,
+  wait_ms bigint, began timestamptz, due_ms bigint, OUT locked boolean, OUT r fence_internal.record,
+  OUT evicted bigint, OUT rest fence_internal.eviction[], OUT ticket integer)
+LANGUAGE plpgsql AS $$
+DECLARE
+  asked fence_internal.request :=
+    ROW(me, lease_ms IS NULL, false, coalesce(lease_ms, 0), wait_ms, began, clock_timestamp());
+  turn fence_internal.turn :=
+    fence_internal.lock_in_turn(asked, fence_internal.read_record(me), due_ms);
+BEGIN
+  locked := turn.locked;
+  r := turn.r;
+  rest := turn.rest;
+  ticket := turn.ticket;
+  IF locked THEN
+    SELECT * INTO evicted, rest FROM fence_internal.clear_key(asked, turn);
+  END IF;
+END $$;
+
+-- [no search_path]
+CREATE FUNCTION fence_internal.take_in_turn(me fence_internal.claimant, r fence_internal.record,
+  lease_ms bigint, wait_ms bigint, began timestamptz, due_ms bigint, remaining_ms bigint)
+RETURNS fence_internal.outcome LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN fence_internal.serve_request(
+    ROW(me, lease_ms IS NULL, false, coalesce(lease_ms, 0), wait_ms, began, clock_timestamp()), r,
+    due_ms, remaining_ms);
+END $$;
+
 CREATE FUNCTION fence_internal.await_key(me fence_internal.claimant, wait_ms bigint,
   OUT r fence_internal.record, OUT evicted bigint, OUT ticket integer)
 LANGUAGE plpgsql AS $$

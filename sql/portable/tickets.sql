@@ -1,41 +1,103 @@
 -- The queue of the callers of fence_acquire and fence_lock. Each holds a numbered lock, its ticket,
--- until its transaction ends.
+-- until its transaction ends. Reading pg_locks takes longer the more sessions wait, so a waiter
+-- reads it when it arrives, and again only when the waiter before it has left or won.
 
--- Two callers that arrive at once may share a number. The lock is only tried, because a third may
--- already be waiting for it.
-CREATE FUNCTION fence_internal.take_ticket(me fence_internal.claimant, OUT ticket integer)
+-- All NULL if nobody waits.
+CREATE TYPE fence_internal.queue_place AS (
+  ticket integer,        -- the caller's own, or NULL until it has joined the queue
+  highest integer,       -- the highest ticket, also of a session that has won
+  earlier integer,       -- the ticket of the nearest earlier waiter, or NULL if the caller is first
+  passes_line boolean);  -- whether no campaign is ahead of the caller, whatever the line says
+
+-- A session that has the key keeps its ticket until it commits. It counts as gone, so that the next
+-- one evicts it if it is paused. Its deadline lock tells it from one that has the key's lock only
+-- for an attempt.
+--
+-- Only a session's highest ticket is its own. It holds an earlier one for an instant after it has
+-- waited for that.
+CREATE FUNCTION fence_internal.read_queue(me fence_internal.claimant,
+  OUT place fence_internal.queue_place)
+LANGUAGE plpgsql AS $$
+DECLARE
+  wanted bigint := fence_internal.key_lock(me.ns, me.key);
+  turn bigint := fence_internal.turn_lock(me.ns, me.key);
+  own_queue bigint := fence_internal.queue(me.ns, me.key);
+BEGIN
+  WITH sessions AS (
+    SELECT l.pid, max(l.ticket) FILTER (WHERE l.is_ticket AND l.queue = own_queue) AS ticket,
+      bool_or(l.id = wanted) AS has_key, bool_or(l.id = turn) AS has_turn,
+      bool_or(fence_internal.is_deadline_lock(l.id)) AS has_deadline
+    FROM fence_internal.lock AS l GROUP BY l.pid)
+  -- The others wait for a session that has the key's lock, so that session passes them all.
+  SELECT CASE WHEN NOT own.has_key THEN own.ticket END, (SELECT max(s.ticket) FROM sessions AS s),
+    (SELECT max(s.ticket) FROM sessions AS s
+      WHERE own.has_key IS NOT TRUE AND s.ticket < coalesce(own.ticket, 2147483647)
+        AND NOT (s.has_key AND s.has_deadline)),
+    own.has_key OR own.has_turn
+  INTO place FROM (SELECT) AS one LEFT JOIN sessions AS own ON own.pid = pg_backend_pid();
+END $$;
+
+-- The place of a caller that has just arrived, and has this many campaigns ahead of it.
+--
+-- Those who wait may be waiting for this very transaction, which must then pass them. Its assertion
+-- shows that until the commit deletes the row. A deferred trigger can still call after that, and
+-- then only the key's lock shows it.
+-- [no search_path]
+CREATE FUNCTION fence_internal.find_place(me fence_internal.claimant, ahead bigint,
+  OUT place fence_internal.queue_place)
+LANGUAGE plpgsql AS $$
+DECLARE
+  a fence_internal.assertion;
+BEGIN
+  IF fence_internal.is_free(fence_internal.waiting_lock(me.ns, me.key))
+    AND (ahead > 0 AND pg_current_xact_id_if_assigned() IS NOT NULL) IS NOT TRUE
+  THEN
+    RETURN;
+  END IF;
+  a := fence_internal.own_assertion(me);
+  IF a.claimed OR a.released OR a.lease_ms > 0 THEN
+    place.passes_line := true;
+    RETURN;
+  END IF;
+  place := fence_internal.read_queue(me);
+  IF a.key IS NOT NULL THEN
+    place.earlier := NULL;
+  END IF;
+END $$;
+
+-- Whether no other session has the ticket; see is_free.
+CREATE FUNCTION fence_internal.is_free_ticket(me fence_internal.claimant, ticket integer)
+RETURNS boolean LANGUAGE sql
+RETURN CASE WHEN pg_try_advisory_lock(fence_internal.queue(me.ns, me.key), ticket)
+  THEN pg_advisory_unlock(fence_internal.queue(me.ns, me.key), ticket) ELSE false END;
+
+-- Takes the first free ticket above the highest that the caller has seen. A number that it has to
+-- skip belongs to a session that arrived at the same time. In rare cases two sessions still get one
+-- number, and the key's lock then orders them. The ticket is only tried, because a third session
+-- may already be waiting for it.
+CREATE FUNCTION fence_internal.join_queue(me fence_internal.claimant,
+  INOUT place fence_internal.queue_place)
 LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM pg_advisory_xact_lock_shared(fence_internal.waiting_lock(me.ns, me.key));
-  ticket := (SELECT coalesce(max(l.ticket), 0) FROM fence_internal.lock AS l
-    WHERE l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key));
+  place.ticket := coalesce(place.highest, 0) + 1;
+  WHILE NOT (fence_internal.is_free_ticket(me, place.ticket)
+    AND pg_try_advisory_xact_lock_shared(fence_internal.queue(me.ns, me.key), place.ticket))
   LOOP
-    ticket := ticket + 1;
-    EXIT WHEN pg_try_advisory_xact_lock_shared(fence_internal.queue(me.ns, me.key), ticket);
+    place.earlier := place.ticket;
+    place.ticket := place.ticket + 1;
   END LOOP;
+  -- A transaction that has asserted the key stays first, because the others may wait for it.
+  IF place.earlier IS NOT NULL AND (fence_internal.own_assertion(me)).key IS NOT NULL THEN
+    place.earlier := NULL;
+  END IF;
 END $$;
 
--- The ticket of the nearest earlier waiter, or NULL. One that has the key keeps its ticket until it
--- commits, and counts as gone, so that the next one evicts it if it is paused. Its deadline lock
--- tells it from one that has the key's lock only for an attempt.
-CREATE FUNCTION fence_internal.earlier_ticket(me fence_internal.claimant, own_ticket integer)
-RETURNS integer LANGUAGE plpgsql AS $$
-BEGIN
-  RETURN (SELECT max(waiter.ticket) FROM (
-      SELECT max(l.ticket)
-        FILTER (WHERE l.is_ticket AND l.queue = fence_internal.queue(me.ns, me.key)
-          AND l.ticket < coalesce(own_ticket, 2147483647))
-      FROM fence_internal.lock AS l GROUP BY l.pid
-      HAVING NOT (bool_or(l.id = fence_internal.key_lock(me.ns, me.key))
-        AND bool_or(l.id >> 40 = fence_internal.deadline_lock(0) >> 40))) AS waiter(ticket));
-END $$;
-
-CREATE FUNCTION fence_internal.is_first(me fence_internal.claimant, own_ticket integer)
-RETURNS boolean LANGUAGE plpgsql AS $$
-BEGIN
-  RETURN (fence_internal.own_assertion(me)).key IS NOT NULL
-    OR fence_internal.earlier_ticket(me, own_ticket) IS NULL;
-END $$;
+-- Whether the session with that ticket has neither left nor won.
+CREATE FUNCTION fence_internal.is_waiting(me fence_internal.claimant, ticket integer)
+RETURNS boolean LANGUAGE sql
+RETURN NOT fence_internal.is_free_ticket(me, ticket)
+  AND fence_internal.is_free(fence_internal.won_lock(me.ns, me.key, ticket));
 
 -- Whether a later caller of fence_acquire has no campaign ahead of it. The campaigns then wait for
 -- that one, and it waits for this one.
@@ -63,8 +125,10 @@ BEGIN
         END);
 END $$;
 
--- Returns true as soon as nobody has the ticket. It gives up after at most most_ms, and early
--- enough to evict a winner that has paused, and to stay below the usual deadlock_timeout.
+-- Returns true as soon as nobody has the ticket, and gives up after at most most_ms. A winner cannot
+-- release its ticket before its transaction ends, so nothing would wake the next waiter if that
+-- winner paused. The wait therefore ends early enough to evict it, and also stays below the usual
+-- deadlock_timeout.
 CREATE FUNCTION fence_internal.await_ticket(me fence_internal.claimant, ticket integer,
   most_ms bigint)
 RETURNS boolean LANGUAGE plpgsql AS $$
@@ -78,41 +142,4 @@ EXCEPTION
     RETURN true;
   WHEN lock_not_available OR deadlock_detected THEN
     RETURN false;
-END $$;
-
--- Whether this waiter waits for itself, and has the highest pid among the waiters on the way, so
--- that only one of them gives up. A waiter polls, so the server does not know that it waits for the
--- key's holder. Its ticket must match its waiting lock, or an application's locks could pass for
--- them.
-CREATE FUNCTION fence_internal.is_deadlocked() RETURNS boolean LANGUAGE plpgsql AS $$
-BEGIN
-  RETURN EXISTS (
-    WITH RECURSIVE held AS MATERIALIZED (TABLE fence_internal.lock),
-    walk(pid, is_start) AS (
-      SELECT pg_backend_pid(), true
-      UNION
-      SELECT unnest(CASE
-          WHEN key.holders IS NULL THEN pg_blocking_pids(w.pid)
-          WHEN w.pid <= pg_backend_pid() THEN key.holders END), false
-      FROM walk AS w, LATERAL (
-        SELECT array_agg(h.pid) FROM held AS h
-        WHERE h.pid <> w.pid AND NOT h.is_ticket AND h.id = ANY (ARRAY(
-          SELECT l.id # 1 FROM held AS l
-          WHERE l.pid = w.pid AND NOT l.is_ticket AND (l.id # 1) & 2147483647 = ANY (ARRAY(
-            SELECT t.queue FROM held AS t WHERE t.pid = w.pid AND t.is_ticket))))) AS key(holders))
-    SELECT FROM walk AS w WHERE w.pid = pg_backend_pid() AND NOT w.is_start);
-END $$;
-
--- It must see the cycle twice, because a holder can commit during the walk and return as a waiter.
-CREATE FUNCTION fence_internal.check_deadlock(me fence_internal.claimant)
-RETURNS void LANGUAGE plpgsql AS $$
-BEGIN
-  IF fence_internal.is_deadlocked() AND fence_internal.is_deadlocked() THEN
-    RAISE deadlock_detected
-        USING MESSAGE = format('deadlock detected while waiting for key "%s/%s"%s',
-            fence_internal.plain(me.ns, @shown_name_bytes),
-            fence_internal.plain(me.key, @shown_name_bytes),
-            fence_internal.held_by(fence_internal.lockers(me))),
-      HINT = 'retry the transaction; to avoid this, lock keys in sorted order and before any row';
-  END IF;
 END $$;

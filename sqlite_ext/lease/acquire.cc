@@ -1,5 +1,5 @@
-// fence_acquire, try_fence_acquire and fence_lock. The last stores no lease, because its
-// transaction keeps the file's write lock.
+// fence_acquire and fence_lock, and the functions that try them. A lock stores no lease, because
+// its transaction keeps the file's write lock.
 //
 // A waiter holds no lock and no snapshot. It has a row in the queue, reads the key again after each
 // commit of another connection, and takes it under the write lock once its turn has come. In a
@@ -28,21 +28,26 @@ constexpr int64_t turn_valid_ms = 100;
 // How long a wait on a side connection may miss sqlite3_interrupt on the caller's.
 constexpr int64_t interrupt_ms = 20;
 
+// A lock outside a transaction ends with its statement, so its hints must not advise that.
+constexpr const char* could_not_wait = "%k is not free, and the call could not wait because %f";
 const Reason cannot_wait = {
-    Code::contended, "%k is not free, and the call could not wait because %f",
+    Code::contended, could_not_wait,
     "call it outside a transaction, in a SELECT without FROM, after other SELECTs have finished"};
-const Reason overtaken = {
-    Code::contended,
-    "%k is not free, and the call could not wait because another connection took the key just "
-    "before this transaction got the write lock",
-    "run ROLLBACK and retry, or call it outside a transaction"};
+const Reason overtaken = {Code::contended, could_not_wait,
+                          "run ROLLBACK and retry, or call it outside a transaction"};
+const Reason lock_comes_late = {
+    Code::contended, could_not_wait,
+    "run ROLLBACK, and call it first after a plain BEGIN, in a SELECT without FROM, after other "
+    "SELECTs have finished"};
+const Reason lock_cannot_wait = {Code::contended, could_not_wait,
+                                 "run ROLLBACK, and retry the transaction later"};
 
-enum class Function : unsigned char { acquire, try_acquire, lock };
+enum class Function : unsigned char { acquire, try_acquire, lock, try_lock };
 
 class Acquire {
  public:
   Acquire(Connection* caller, Function function) noexcept
-      : caller_(caller), waiting_(caller), is_lock_(function == Function::lock), key_(call_.name) {}
+      : caller_(caller), waiting_(caller), function_(function), key_(call_.name) {}
 
   bool read(int count, sqlite3_value** values, Failure* failure) noexcept;
   bool run(Failure* failure) noexcept;
@@ -71,14 +76,16 @@ class Acquire {
   bool pause(CommitWatch* watch, Failure* failure) noexcept;
   bool wait_and_take(Failure* failure) noexcept;
   void leave() noexcept;
+  void explain_early_refusal(bool has_snapshot, Failure* failure) const noexcept;
 
   Connection* caller_;
   Connection* waiting_;  // the caller's, or a side connection
-  bool is_lock_;
+  Function function_;
+  bool is_lock_ = function_ == Function::lock || function_ == Function::try_lock;
   bool pragmas_copied_ = false;
   OwnerCall call_;
   int64_t lease_ms_ = default_key_lease_ms;
-  int64_t wait_ms_ = is_lock_ ? default_lock_wait_ms : 0;
+  int64_t wait_ms_ = function_ == Function::lock ? default_lock_wait_ms : 0;
   MintedWriter writer_{};
 
   int64_t until_ms_ = 0;
@@ -286,12 +293,40 @@ void Acquire::leave() noexcept {
   run_quickly(writing(), write, &unused);
 }
 
+void Acquire::explain_early_refusal(bool has_snapshot, Failure* failure) const noexcept {
+  Refusal refusal = failure->refusal();
+  if (has_snapshot) {
+    refusal.reason = is_lock_ ? &lock_comes_late : &cannot_wait;
+    refusal.fault = "its statement or transaction has already used the file";
+  } else if (can_wait_) {
+    refusal.reason = is_lock_ ? &lock_cannot_wait : &overtaken;
+    refusal.fault =
+        "another connection took the key just before this transaction got the write lock";
+  } else {
+    refusal.reason = is_lock_ ? &lock_cannot_wait : &cannot_wait;
+    refusal.fault = "Fence cannot use a second connection to this database";
+  }
+  failure->refuse(refusal);
+}
+
 bool Acquire::run(Failure* failure) noexcept {
   sqlite3* db = caller_->db;
+  // A transaction that has deposed the key's owner, or has deleted or released the key, has a claim
+  // too, but is not its owner.
+  if (function_ == Function::try_lock &&
+      caller_->transaction.claims.find(name().ns, name().key) != nullptr) {
+    if (!look(caller_, failure)) {
+      return false;
+    }
+    if (key_.log.ownership().state == RecordState::live && !key_.released_here) {
+      return true;
+    }
+  }
   until_ms_ = boot_ms() + wait_ms_;
   const bool has_snapshot = sqlite3_txn_state(db, "main") != SQLITE_TXN_NONE;
   // Waiters need this transaction's write lock, so they must not keep it from a second key.
-  passes_waiters_ = is_lock_ && sqlite3_txn_state(db, "main") == SQLITE_TXN_WRITE;
+  passes_waiters_ =
+      function_ == Function::lock && sqlite3_txn_state(db, "main") == SQLITE_TXN_WRITE;
   const bool needs_side = in_transaction(db) || sqlite3_txn_state(db, nullptr) != SQLITE_TXN_NONE;
   // A waiter's table locks in a shared cache would fail its neighbours' writes at once.
   if (needs_side || (wait_ms_ > 0 && shares_cache(db))) {
@@ -306,11 +341,7 @@ bool Acquire::run(Failure* failure) noexcept {
     return true;
   }
   if (failure->code() == Code::contended && (has_snapshot ? wait_ms_ > 0 : boot_ms() < until_ms_)) {
-    Refusal refusal = failure->refusal();
-    refusal.reason = can_wait_ && !has_snapshot ? &overtaken : &cannot_wait;
-    refusal.fault = has_snapshot ? "its statement or transaction has already used the file"
-                                 : "Fence cannot use a second connection to this database";
-    failure->refuse(refusal);
+    explain_early_refusal(has_snapshot, failure);
   }
   if (seq_ != 0) {
     leave();
@@ -326,6 +357,10 @@ void acquire(sqlite3_context* context, int count, sqlite3_value** values,
   Failure failure;
   const CallScope scope(connection, &failure);
   const bool owned = scope.entered() && call.read(count, values, &failure) && call.run(&failure);
+  if (function == Function::try_lock && (owned || failure.code() == Code::contended)) {
+    sqlite3_result_int(context, owned ? 1 : 0);
+    return;
+  }
   JsonResult json(context);
   if (owned) {
     call.put_result(tried, &json);
@@ -352,6 +387,10 @@ void try_fence_acquire(sqlite3_context* context, int count, sqlite3_value** valu
 
 void fence_lock(sqlite3_context* context, int count, sqlite3_value** values) {
   acquire(context, count, values, Function::lock);
+}
+
+void try_fence_lock(sqlite3_context* context, int count, sqlite3_value** values) {
+  acquire(context, count, values, Function::try_lock);
 }
 
 }  // namespace fence

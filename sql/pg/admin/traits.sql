@@ -13,6 +13,7 @@ BEGIN ATOMIC
     ('fence_acquire',              'write', true,  true),
     ('try_fence_acquire',          'write', true,  true),
     ('fence_lock',                 'write', true,  true),
+    ('try_fence_lock',             'write', true,  true),
     ('fence_renew',                'write', true,  true),
     ('fence_release',              'write', true,  true),
     ('fence_campaign',             'write', true,  true),

@@ -1,0 +1,189 @@
+-- fence_lock and try_fence_lock, which take a key for one transaction.
+
+-- Raises the errors that do not depend on whether the key is free. Returns whether this transaction
+-- has taken the key, and owns it still. r is the key's record.
+-- [no search_path]
+CREATE FUNCTION fence_internal.check_lock(me fence_internal.claimant, r fence_internal.record,
+  lease_ms bigint, wait_ms bigint)
+RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  a fence_internal.assertion;
+BEGIN
+  -- A key that has a record has a valid name.
+  IF (lease_ms BETWEEN @least_key_lease_ms AND @most_key_lease_ms AND r.key IS NOT NULL
+    AND wait_ms BETWEEN 0 AND @most_key_lease_ms AND fence_internal.reads_latest()) IS NOT TRUE
+  THEN
+    PERFORM fence_internal.arguments(me.ns, me.key),
+      fence_internal.require(lease_ms BETWEEN @least_key_lease_ms AND @most_key_lease_ms,
+        @bad_lock_lease_ms, me.ns, me.key),
+      fence_internal.require(wait_ms BETWEEN 0 AND @most_key_lease_ms, @bad_lease_wait_ms, me.ns,
+        me.key),
+      fence_internal.require(fence_internal.reads_latest(), @lock_isolation, me.ns, me.key);
+  END IF;
+  IF pg_current_xact_id_if_assigned() IS NULL THEN
+    RETURN false;
+  END IF;
+  SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;  -- An append then has its assertion.
+  a := fence_internal.own_assertion(me);
+  PERFORM fence_internal.require(a.claimed IS NOT FALSE, @lock_of_asserted, me.ns, me.key);
+  RETURN (NOT a.released AND r.writer IS NOT NULL AND r.deleted_at IS NULL) IS TRUE;
+END $$;
+
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE FUNCTION fence_internal.lock_for_transaction(invoker fence_internal.invoker, namespace text,
+  key text, lease_ms bigint, wait_ms bigint, began timestamptz, due_ms bigint)
+RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := ROW(namespace, key, 0::bigint, NULL::bytea);
+  r fence_internal.record := fence_internal.read_record(me);
+  ignored boolean;  -- an assignment costs less than PERFORM
+BEGIN
+  IF NOT fence_internal.may_call(invoker, 'fence.fence_lock(text, text, bigint, bigint)') THEN
+    PERFORM fence_internal.refuse_call('fence.fence_lock(text, text, bigint, bigint)');
+  END IF;
+  ignored := fence_internal.check_lock(me, r, lease_ms, wait_ms);
+  RETURN fence_internal.serve_request(
+    ROW(me, true, false, 0::bigint, wait_ms, began, clock_timestamp()), r, due_ms, lease_ms);
+END $$;
+
+-- It stores what an acquire without a lease does. Only the deadline lock shows its lease, which
+-- begins after the evictions. Its last block repeats keep_lock, which the server would plan anew
+-- for each change of the search_path.
+-- [no search_path] It qualifies every name.
+CREATE FUNCTION fence.fence_lock(namespace text, key text,
+  lease_ms bigint DEFAULT @default_key_lease_ms, wait_ms bigint DEFAULT @default_lock_wait_ms)
+RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+  began timestamptz := pg_catalog.clock_timestamp();
+  due_ms bigint;
+  done fence_internal.outcome;
+BEGIN
+  LOOP
+    done := fence_internal.lock_for_transaction(current_user, namespace, key, lease_ms, wait_ms,
+      began, due_ms);
+    IF done.evictions IS NOT NULL THEN
+      due_ms := (fence_internal.evict_as_caller(done.evictions)).due_ms;
+    END IF;
+    EXIT WHEN done.result IS NOT NULL;
+  END LOOP;
+  BEGIN
+    RETURN CASE WHEN pg_catalog.pg_advisory_xact_lock_shared(fence_internal.deadline_lock(lease_ms))
+      IS NOT NULL THEN done.result END;
+  EXCEPTION WHEN OTHERS THEN
+    RAISE;
+  END;
+END $$;
+
+-- Whether another transaction holds the key and keeps it. One that is past its lease and has been
+-- idle for evict_after is terminated. If the installer cannot do that, rest names it.
+--
+-- Only a claimant with a deadline lock is a holder. A sweep or a rival's attempt has the key's lock
+-- too, but may leave the key free.
+CREATE FUNCTION fence_internal.look_at_holder(me fence_internal.claimant, OUT stays boolean,
+  OUT rest fence_internal.eviction[])
+LANGUAGE plpgsql AS $$
+DECLARE
+  wanted bigint := fence_internal.key_lock(me.ns, me.key);
+  listed_at timestamptz := clock_timestamp();
+  after_ms bigint;
+  holder record;
+  round record;
+BEGIN
+  SELECT l.pid, max(l.id) FILTER (WHERE l.id <> wanted) AS deadline INTO holder
+  FROM fence_internal.hold AS l
+  WHERE l.pid <> pg_backend_pid() AND (l.id = wanted OR fence_internal.is_deadline_lock(l.id))
+  GROUP BY l.pid HAVING bool_or(l.id = wanted) AND bool_or(l.id <> wanted);
+  stays := FOUND;
+  IF holder.deadline < fence_internal.deadline_lock(0) THEN
+    after_ms := fence_internal.setting_ms('evict_after');
+    round := fence_internal.terminate_idle(me, ARRAY[holder.pid], listed_at, after_ms);
+    stays := round.spared IS NOT NULL OR round.unreached <> '{}';
+    rest := CASE WHEN round.unreached <> '{}' THEN ARRAY[ROW(me, round.unreached, listed_at,
+      after_ms, NULL, fence_internal.grace_ms())::fence_internal.eviction] END;
+  END IF;
+END $$;
+
+-- lock_in_turn for a try. Unless it locks the key, it keeps no lock. Only the first call looks at
+-- the holder, because the wrapper calls again only after it has dealt with that session.
+--
+-- The takeover stays outside the block below, where it would take a subtransaction ID. More than 64
+-- of those in one transaction slow every session of the server.
+CREATE FUNCTION fence_internal.lock_or_skip(asked fence_internal.request, r fence_internal.record,
+  first_try boolean, OUT turn fence_internal.turn)
+LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := asked.me;
+  s fence_internal.standing := fence_internal.read_standing(asked, r, 1);
+  place fence_internal.queue_place;
+  holder record;
+BEGIN
+  turn.locked := false;
+  turn.skipped := true;
+  IF s.left_ms > 0 THEN
+    RETURN;
+  END IF;
+  place := fence_internal.find_place(me, s.ahead);
+  IF place.earlier IS NOT NULL OR s.ahead > 0 AND place.passes_line IS NOT TRUE THEN
+    RETURN;
+  ELSIF first_try AND fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key)) THEN
+    holder := fence_internal.look_at_holder(me);
+    IF holder.stays THEN
+      turn.rest := holder.rest;
+      RETURN;
+    END IF;
+  END IF;
+  BEGIN
+    turn := fence_internal.lock_in_turn(asked, r, NULL);
+    IF NOT turn.locked THEN
+      RAISE SQLSTATE 'ZF016';  -- only a rollback releases the ticket
+    END IF;
+  EXCEPTION WHEN SQLSTATE 'ZF016' THEN
+  END;
+END $$;
+
+-- The result is that of fence_lock if this call has taken the key, and otherwise true or false.
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE FUNCTION fence_internal.try_for_transaction(invoker fence_internal.invoker, namespace text,
+  key text, lease_ms bigint, began timestamptz, due_ms bigint)
+RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := ROW(namespace, key, 0::bigint, NULL::bytea);
+  r fence_internal.record := fence_internal.read_record(me);
+BEGIN
+  PERFORM fence_internal.require_call(invoker, 'fence.try_fence_lock(text, text, bigint)');
+  IF fence_internal.check_lock(me, r, lease_ms, 0) THEN
+    PERFORM fence_internal.admit(me, 'own');
+    RETURN ROW(jsonb 'true', NULL::fence_internal.eviction[]);
+  END IF;
+  RETURN fence_internal.serve_request(
+    ROW(me, true, true, 0::bigint, 0::bigint, began, clock_timestamp()), r, due_ms, lease_ms);
+END $$;
+
+CREATE FUNCTION fence.try_fence_lock(namespace text, key text,
+  lease_ms bigint DEFAULT @default_key_lease_ms)
+RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  began timestamptz := clock_timestamp();
+  due_ms bigint;
+  done fence_internal.outcome;
+  round record;
+BEGIN
+  LOOP
+    done := fence_internal.try_for_transaction(current_user, namespace, key, lease_ms, began,
+      due_ms);
+    IF done.evictions IS NOT NULL THEN
+      round := fence_internal.evict_as_caller(done.evictions);
+      due_ms := round.due_ms;
+      CONTINUE WHEN done.result = 'false' AND round.evicted > 0;
+    END IF;
+    EXIT WHEN done.result IS NOT NULL;
+  END LOOP;
+  IF jsonb_typeof(done.result) = 'boolean' THEN
+    RETURN done.result;
+  END IF;
+  BEGIN
+    RETURN pg_advisory_xact_lock_shared(fence_internal.deadline_lock(lease_ms)) IS NOT NULL;
+  EXCEPTION WHEN OTHERS THEN  -- see keep_lock
+    RAISE;
+  END;
+END $$;
