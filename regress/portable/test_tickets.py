@@ -1,4 +1,4 @@
-"""Callers of fence_acquire that wait behind one another."""
+"""Callers of fence_acquire and fence_lock that wait behind one another."""
 import pytest
 from scene import Background, wait_until
 from wire import Wire, query
@@ -6,18 +6,20 @@ from wire import Wire, query
 EDITION = "sql"
 CAMPAIGN = "SELECT fence.fence_campaign('n', {key}, {writer}, 3600000)"
 RESIGN = "SELECT fence.fence_resign('n', {key}, {writer})"
+LOCK = {"function": "fence_lock", "lease_ms": 3_600_000}
+WRITE = "SELECT pg_current_xact_id()"
 
 
 class Waiter:
     """Has its ticket, unless its call has ended."""
 
-    def __init__(self, scene, *before, wait_ms=120_000, lease_ms=0):
+    def __init__(self, scene, *before, wait_ms=120_000, lease_ms=0, function="fence_acquire"):
         self.scene, self.session, self.notices = scene, scene.connect(), []
         self.pid = self.session.info.backend_pid
         self.session.add_notice_handler(lambda one: self.notices.append(one.message_primary))
         assert scene.run(self.session, *before) is None
         self.call = Background(lambda: int(scene.ask(
-            "SELECT fence.fence_acquire('n', %s, %s, %s)", scene.key, lease_ms, wait_ms,
+            f"SELECT fence.{function}('n', %s, %s, %s)", scene.key, lease_ms, wait_ms,
             by=self.session)["epoch"]))
         wait_until(lambda: self.call.done() or scene.ask(
             "SELECT count(*) FROM pg_locks WHERE pid = %s AND objsubid = 2", self.pid))
@@ -93,16 +95,43 @@ def test_a_later_waiter_that_blocks_the_owner_causes_no_deadlock(scene, lock):
     assert (third.call.get(), second.call.get()) == ("ZF016", 2)
 
 
-def test_blocked_waiters_keep_their_order_and_read_pg_locks_only_when_woken(scene, sql_server):
+@pytest.mark.parametrize("before, call", [("", {}), (WRITE, {}), (WRITE, LOCK)],
+                         ids=["acquire", "acquire after a write", "lock after a write"])
+def test_waiters_keep_their_order_and_read_pg_locks_only_when_woken(scene, sql_server, before, call):
     sql_server.sql("GRANT SET ON PARAMETER track_functions TO app")
     waiters = [Waiter(scene) for _ in range(5)]
-    last = Waiter(scene, "SET track_functions = pl", "BEGIN; SAVEPOINT s", wait_ms=1200)
+    last = Waiter(scene, "SET track_functions = pl", f"BEGIN; {before}; SAVEPOINT s", wait_ms=1200,
+                  **call)
     sql_server.sql("REVOKE SET ON PARAMETER track_functions FROM app")
     assert last.call.get() == "ZF016"
     last.session.execute("ROLLBACK TO s")
-    assert scene.ask("SELECT coalesce(sum(calls), 0) FROM pg_stat_xact_user_functions"
-                     " WHERE funcname = 'earlier_ticket'", by=last.session) <= 1
+    assert scene.ask("""SELECT sum(calls) FROM pg_stat_xact_user_functions JOIN pg_proc ON oid = funcid
+        WHERE prosrc ~ 'fence_internal[.](lock|hold)\\M'""", by=last.session) == 1
     assert served(scene, *waiters) == [2, 3, 4, 5, 6]
+
+
+def test_a_ticket_that_a_later_waiter_has_just_waited_for_is_no_waiters(scene):
+    ticket = "SELECT pg_advisory_xact_lock{}(fence_internal.queue('n', {{key}}), {})"
+    assert scene.run(scene.connect(), "BEGIN", ticket.format("", 1),
+                     ticket.format("_shared", 3)) is None
+    assert scene.run(scene.installer, "BEGIN", ticket.format("_shared", 2)) is None
+    assert scene.installer.execute(scene.fill(
+        "SELECT ticket, earlier FROM fence_internal.read_queue(ROW('n', {key}, 0, NULL))"
+    )).fetchone() == (2, None)
+
+
+def test_a_deadlock_behind_the_first_waiter_ends_only_the_waiter_that_is_in_it(scene, sql_server):
+    """The server looks for it only in the first waiter, which the cycle passes through."""
+    sql_server.sql("GRANT SET ON PARAMETER deadlock_timeout TO app")
+    served(scene)
+    holder = scene.connect()
+    assert scene.run(holder, "SET deadlock_timeout = '1h'", "BEGIN",
+                     "SELECT fence.fence_lock('n', {key})") is None
+    first = Waiter(scene, "SET deadlock_timeout = 10", **LOCK)
+    sql_server.sql("REVOKE SET ON PARAMETER deadlock_timeout FROM app")
+    second = Waiter(scene, "BEGIN; SELECT pg_advisory_xact_lock(1)", wait_ms=20_000, **LOCK)
+    assert scene.run(holder, "SELECT pg_advisory_xact_lock(1)", "COMMIT") is None
+    assert (first.call.get(), second.call.get()) == (3, "40P01")
 
 
 @pytest.mark.parametrize("due_ms, owed", [("NULL", 1), (0, 0)], ids=["first call", "later call"])

@@ -12,6 +12,7 @@ OWNED = "AND r.deleted_at IS NULL AND r.site = fence_internal.site();"
 LAYERS = {
     "acquirer_turn": {"= 0 AND (fence_internal.is_free(":
                       "= 0 AND (true OR fence_internal.is_free("},
+    "announces_deadlock": {"PERFORM fence_internal.announce_deadlock(me);": "NULL;"},
     "awaits_renewer": {"OR fence_internal.lock_lease(me) THEN": "OR true THEN"},
     "body_checks_call": {"CASE WHEN NOT fence_internal.may_call(invoker, released)":
                          "CASE WHEN false"},
@@ -28,6 +29,7 @@ LAYERS = {
     "evict_spares": {"EXCEPT SELECT fence_internal.honoured_claimants(me)": ""},
     "evicts_as_login": {"set_config('role', 'none', true)": "NULL"},
     "finishes_own_rows": {"AND h.xmin = a.xmin AND coalesce": "AND coalesce"},
+    "holder_passes": {"own.has_key IS NOT TRUE AND": "", "own.has_key OR own.has_turn": "false"},
     "honours_open": {"WHERE l.id BETWEEN fence_internal.deadline_lock(0)":
                      "WHERE false AND l.id BETWEEN 0"},
     "idle_grant": {"IF role IS NULL THEN -- see lock_if_idle": "IF false THEN"},
@@ -45,6 +47,7 @@ LAYERS = {
     "lock_deadlock": {"PERFORM fence_internal.check_deadlock(me);": "NULL;"},
     "override_ends": {"AND (o.xact, o.began) = (pg_current_xact_id(), now())": ""},
     "override_owner": {"AND fence_internal.caller_owns(o.relation)": ""},
+    "own_ticket": {"SELECT l.pid, max(l.ticket) FILTER": "SELECT l.pid, min(l.ticket) FILTER"},
     "passes_silent": {"< CASE WHEN free_ms >=": "< CASE WHEN false AND free_ms >="},
     "purge_keeps_logs": {"AND l.last = -1": ""},
     "renewal_evicts": {"paused := fence_internal.paused_locks();": ""},
@@ -58,6 +61,9 @@ LAYERS = {
                       " format('LOCK %s IN SHARE ROW EXCLUSIVE MODE', relation));"
                       " PERFORM fence_internal.store_mode(": "PERFORM fence_internal.store_mode("},
     "settings_snapshot": {"AND one.xmax <> 0 FOR SHARE": ""},
+    "shows_win": {"keep_lock(fence_internal.won_lock(": "keep_lock(1 # fence_internal.won_lock("},
+    "spares_first": {"IF fence_internal.waits_for_itself(pg_backend_pid(), NULL) THEN":
+                     "IF true THEN"},
     "step_run": {"IF parts[1] <> fence_internal.server_run()::text THEN":
                  "IF parts[1] = 'failed' THEN"},
     "step_savepoint": {"RETURNING top + ((a.xmin::text::bigint - top) & 4294967295)":
@@ -76,6 +82,8 @@ LAYERS = {
                        "CONTINUE WHEN false AND fence_internal.sweepable_epoch("},
     "sweep_renewer": {"RETURN FOUND OR fence_internal.try_lock_lease(me, 1);": "RETURN true;"},
     "sweep_unused": {"WHEN fence_internal.has_holders(r.holder) THEN NULL": ""},
+    "try_finds_holder": {"AND bool_or(l.id <> wanted);": ";"},
+    "try_spares": {"IF holder.deadline < fence_internal.deadline_lock(0) THEN": "IF FOUND THEN"},
 }
 
 

@@ -251,7 +251,8 @@ bool Acquire::pause(CommitWatch* watch, Failure* failure) noexcept {
   if (key_.remaining_ms > 0) {
     due_ms = std::min(due_ms, key_.state.now_ms() + key_.remaining_ms);
   }
-  if (waiting_ != caller_) {
+  // While the key is free, the place of an earlier waiter can expire without a commit.
+  if (waiting_ != caller_ || key_.remaining_ms == 0) {
     due_ms = std::min(due_ms, boot_ms() + interrupt_ms);
   }
   return watch->wait(due_ms, key_.ahead == 0, failure);

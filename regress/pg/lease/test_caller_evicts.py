@@ -18,6 +18,7 @@ pytestmark = pytest.mark.expects_in_log("fence terminated process", "fence canno
 TAKEOVERS = {"acquire": "fence_acquire('n', {key}, {ms})",
              "try_acquire": "try_fence_acquire('n', {key}, {ms})",
              "lock": "fence_lock('n', {key}, {ms}, 0)",
+             "try_lock": "try_fence_lock('n', {key}, {ms})",
              "campaign": "fence_campaign('n', {key}, {writer}, {ms})",
              "once": "fence_once('n', {key}, {writer}, 1, lease_ms => {ms})",
              "depose": "fence_depose('n', {key})"}
@@ -107,7 +108,7 @@ def test_a_frozen_owner_is_evicted_and_counted(scene, name, logins):
         assert history(scene) == [("deposed" if name == "depose" else "expired", 1)]
 
 
-@pytest.mark.parametrize("name", [name for name in LEASES if name != "lock"])
+@pytest.mark.parametrize("name", [name for name in LEASES if "lock" not in name])
 def test_the_lease_starts_after_the_eviction(scene, name):
     old, new = frozen_owner(scene, name, evict_after=700), Session(scene)
     idle_since = scene.ask("SELECT state_change FROM pg_stat_activity WHERE pid = %s", old.pid)
@@ -116,7 +117,7 @@ def test_the_lease_starts_after_the_eviction(scene, name):
                      " WHERE key = %s", idle_since, scene.key, by=scene.installer)
 
 
-@pytest.mark.parametrize("name", ["acquire", "lock"])
+@pytest.mark.parametrize("name", ["acquire", "lock", "try_lock"])
 def test_an_uncommitted_acquire_is_safe_for_the_lease_that_starts_then(scene, name):
     old, new = frozen_owner(scene, name, evict_after=700), Session(scene)
     due = scene.ask("SELECT state_change + interval '700 ms' FROM pg_stat_activity WHERE pid = %s",
@@ -290,7 +291,7 @@ def test_the_session_of_another_login_role_is_named_once(scene, name):
     assert_named(new.warnings, old)
 
 
-@pytest.mark.parametrize("name", ["campaign", "try_acquire", "depose", "renew"])
+@pytest.mark.parametrize("name", ["campaign", "try_acquire", "try_lock", "depose", "renew"])
 def test_so_is_its_frozen_claim(scene, name):
     old, new = frozen_claimant(scene, "acquire", "other"), Session(scene)
     scene.configure(commit_wait=1500)
@@ -300,7 +301,8 @@ def test_so_is_its_frozen_claim(scene, name):
         with pytest.raises(psycopg.errors.LockNotAvailable, match=f"held by process {old.pid}\n"):
             new.call(CALLS[name], epoch=1)
     else:
-        assert new.call(TAKEOVERS[name])["owned"] is False
+        result = new.call(TAKEOVERS[name])
+        assert (result if name == "try_lock" else result["owned"]) is False
     assert_named(new.warnings, old)
 
 

@@ -5,8 +5,10 @@ import psycopg
 import pytest
 from app_scene import ALSO_WITHOUT_GRANT, ON_BOTH_EDITIONS
 from pg.handovers import HOUR, evicts, session, wait_until_idle_for
+from pg.transaction_locks import (BLOCKED, BUSY, begin, lock, stalled_holder, waiting,
+                                  waiting_lock, working_holder)
 from protected import assert_sql, make_table, rows
-from scene import Background, wait_until
+from scene import Background, owner, wait_until
 
 pytestmark = pytest.mark.every_build
 
@@ -16,35 +18,12 @@ def protected_table(server):
     make_table(server)
 
 
-def lock(scene, by, lease_ms=HOUR, wait_ms=20_000, suffix=""):
-    return scene.ask("SELECT fence.fence_lock('n', %s, %s, %s) ->> 'epoch'", scene.key + suffix,
-                     lease_ms, wait_ms, by=by)
-
-
-def begin(scene, **settings):
-    (db := session(scene, **settings)).execute("BEGIN")
-    return db
-
-
 def insert(scene, by, part):
     by.execute("INSERT INTO job VALUES (%s, %s, 'v')", [scene.key, part])
 
 
 def parts(scene):
     return [part for part, _ in rows(scene)]
-
-
-def waiting(scene, by, function, *arguments):
-    """Starts the call, and returns once it waits."""
-    pid, call = by.info.backend_pid, Background(function, *arguments)
-    wait_until(lambda: call.done() or scene.ask(
-        "SELECT wait_event_type IN ('Lock', 'Timeout', 'Extension') FROM pg_stat_activity"
-        " WHERE pid = %s", pid))
-    return call
-
-
-def waiting_lock(scene, by, *arguments):
-    return waiting(scene, by, lock, scene, by, *arguments)
 
 
 @ON_BOTH_EDITIONS
@@ -104,6 +83,76 @@ def test_a_busy_holder_commits_after_its_lease(scene):
     assert Background(lock, scene, rival, HOUR, 1000).get() == "ZF016"
     scene.observer.execute("SELECT pg_advisory_unlock(7)")
     assert busy.get() and parts(scene) == [1]
+
+
+# What waits for the key, and its result once the holder has committed.
+WAITS = {"lock": ("SELECT fence.fence_lock('n', '{key}') ->> 'epoch'", "3"),
+         "append": (f"SELECT fence.fenced_append('n', '{{key}}', 1, '{owner(1)}', 0, 'p')", "ZF001"),
+         "depose": ("SELECT fence.fence_depose('n', '{key}')", True)}
+
+
+def waiting_call(scene, name):
+    db = session(scene)
+    return waiting(scene, db, lambda: scene.ask(WAITS[name][0].format(key=scene.key), by=db))
+
+
+@ON_BOTH_EDITIONS
+@pytest.mark.parametrize("name, work", [
+    ("lock", BUSY), ("append", BUSY), ("append", BLOCKED),
+    pytest.param("depose", BUSY, marks=pytest.mark.long)],
+    ids=["lock", "append", "append behind a blocked holder", "depose"])
+def test_a_key_that_the_holder_locks_during_a_wait_extends_its_lease(scene, name, work):
+    scene.claim(1)
+    holder, finish = working_holder(
+        scene, work, then=f"SELECT fence.fence_lock('n', '{scene.key}b', {HOUR})")
+    call = waiting_call(scene, name)
+    finish()
+    wait_until_idle_for(scene, holder, 700)
+    holder.execute("COMMIT")
+    assert call.get() == WAITS[name][1]
+
+
+@ON_BOTH_EDITIONS
+@evicts
+@pytest.mark.parametrize("name, result", [("lock", "2"), ("append", 0)])
+def test_a_holder_that_pauses_during_a_wait_is_evicted(scene, name, result):
+    scene.claim(1)
+    holder, finish = working_holder(scene)
+    call = waiting_call(scene, name)
+    finish()
+    assert call.get() == result
+    scene.wait_for_exit(holder.info.backend_pid)
+
+
+@ON_BOTH_EDITIONS
+@evicts
+def test_so_is_one_that_stalls_in_a_pipeline(scene):
+    holder = stalled_holder(scene)
+    assert lock(scene, session(scene)) == "1"
+    scene.wait_for_exit(holder.pid)
+
+
+@ON_BOTH_EDITIONS
+@pytest.mark.parametrize("rival", ["lock", "campaign"])
+@pytest.mark.parametrize("again", ["fence_lock('n', NEW.key, wait_ms => 0) IS NOT NULL",
+                                   "try_fence_lock('n', NEW.key)"], ids=["lock", "try"])
+def test_a_deferred_trigger_passes_those_who_wait_for_its_transaction(scene, rival, again):
+    holder, other = begin(scene), session(scene)
+    holder.execute(f"""CREATE TEMP TABLE noted(key text);
+        CREATE FUNCTION pg_temp.lock_again() RETURNS trigger LANGUAGE plpgsql AS $$
+          BEGIN ASSERT fence.{again}; RETURN NULL; END $$;
+        CREATE CONSTRAINT TRIGGER lock_again AFTER INSERT ON noted INITIALLY DEFERRED
+          FOR EACH ROW EXECUTE FUNCTION pg_temp.lock_again()""")
+    lock(scene, holder)
+    holder.execute("INSERT INTO noted VALUES (%s)", [scene.key])
+    if rival == "lock":
+        call = waiting_lock(scene, other)
+        wait_until(lambda: scene.ask("SELECT count(*) FROM pg_locks WHERE pid = %s AND objsubid"
+                                     " IN (2, 20454)", other.info.backend_pid))
+    else:
+        assert not scene.ask("SELECT fence.fence_campaign('n', %s, %s)", scene.key, owner(1))["owned"]
+    assert holder.execute("COMMIT").statusmessage == "COMMIT"
+    assert rival == "campaign" or call.get() in ("2", "3")
 
 
 @ON_BOTH_EDITIONS

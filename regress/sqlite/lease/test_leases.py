@@ -94,6 +94,38 @@ def test_a_lock_passes_waiters_that_need_the_write_lock_of_its_transaction(db, q
     assert json.loads(owner)["epoch"] == str(EPOCH + 1)
 
 
+@pytest.mark.parametrize("begin", ["", "BEGIN IMMEDIATE"])
+def test_a_try_passes_no_waiter(db, queue_up, begin):
+    waiter = queue_up()
+    waiter.kill()  # Its place stays, and it cannot take the key first.
+    release(db)
+    db.executescript(begin)
+    assert db.execute("SELECT try_fence_lock('n', 'k')").fetchone() == (0,)
+
+
+@pytest.mark.parametrize("begin", ["", "BEGIN", "BEGIN IMMEDIATE"])
+def test_a_lock_that_was_rolled_back_refuses_no_try(db, begin):
+    release(db)
+    db.executescript(f"BEGIN; SELECT fence_lock('n', 'k'); ROLLBACK; {begin}")
+    assert db.execute("SELECT try_fence_lock('n', 'k')").fetchone() == (1,)
+
+
+@pytest.mark.parametrize("begin", ["", "BEGIN"])
+def test_a_try_waits_for_a_locked_file_as_a_write_does(db, path, begin):
+    release(db)
+    with contextlib.closing(connect(path, isolation_level=None, timeout=0.05,
+                                    check_same_thread=False)) as rival:
+        db.executescript("BEGIN; SELECT fence_lock('n', 'k')")
+        rival.executescript(begin)
+        with pytest.raises(sqlite3.OperationalError, match="locked"):
+            rival.execute("SELECT try_fence_lock('n', 'k')")
+        rival.execute(f"PRAGMA busy_timeout = {1000 * BOUND}")
+        with ThreadPoolExecutor() as pool:
+            tried = pool.submit(lambda: rival.execute("SELECT try_fence_lock('n', 'k')").fetchone())
+            db.execute("COMMIT")
+            assert tried.result() == (1,)
+
+
 # What a waiter runs on the caller's connection: after it has stored its turn, to get the write
 # lock, and between two polls.
 HAS_TURN, LOCKS, POLLS = "busy_timeout", "SET epoch = epoch WHERE 0", "SELECT 1"
@@ -230,6 +262,10 @@ def test_a_call_that_cannot_wait_says_why(db, statements, tail, why):
         db.execute("SELECT fence_acquire('n', 'k', 0, 5000)" + tail)
     with pytest.raises(sqlite3.Error, match="^ZF016.* is leased to"):
         db.execute("SELECT fence_acquire('n', 'k')" + tail)
+    db.executescript(statements)  # That has committed the transaction before it.
+    with pytest.raises(sqlite3.Error, match=f"^ZF016.*{why}.*; hint: run ROLLBACK, and") as refused:
+        db.execute("SELECT fence_lock('n', 'k')" + tail)
+    assert "outside a transaction" not in str(refused.value)
 
 
 @pytest.mark.quick
