@@ -52,6 +52,7 @@ nav:
   - docs/concepts.md
   - All pages: docs/README.md
   - In SQL:
+      - docs/guide/transaction-locks.md
       - docs/guide/oplog.md
       - docs/guide/leases.md
       - docs/guide/protect.md

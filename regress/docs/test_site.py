@@ -155,7 +155,8 @@ def test_no_program_on_the_front_page_is_cut_off(browser, site):
 def test_each_topic_has_its_page_among_the_first_three_hits(browser, site):
     topics = {"leader election": "guide/leaders", "FastAPI": "guide/fastapi",
               "Celery": "guide/django", "Prisma": "guide/nestjs", "ShedLock": "guide/spring",
-              "readiness": "guide/leaders", "graceful shutdown": "operations/production"}
+              "readiness": "guide/leaders", "graceful shutdown": "operations/production",
+              "advisory lock": "guide/transaction-locks"}
     browser.get(site)
     hits = {query: [link.get_attribute("href").partition("?")[0].removeprefix(site)
                     for link in search(browser, site, query)[:3]] for query in topics}

@@ -23,7 +23,7 @@ def cron_job(page):
 @pytest.mark.parametrize("engine", ["PostgreSQL", "SQLite"])
 def test_a_lock_for_one_transaction(engine, request, tmp_path):
     with closing(connect(engine, request, tmp_path)) as db:
-        for _, sql, _ in statements(transcript.TOP / "docs/guide/leases.md", engine):
+        for _, sql, _ in statements(transcript.TOP / "docs/guide/transaction-locks.md", engine):
             run(db, sql)
         check_sweep(GUIDE, "wallets", db)
 
