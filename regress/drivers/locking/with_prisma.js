@@ -1,7 +1,7 @@
 'use strict';
 const { createInterface } = require('node:readline');
 const { PrismaPg } = require('@prisma/adapter-pg');
-const { PrismaClient } = require('prisma-notes');
+const { PrismaClient } = require('prisma-wallets');
 
 const prisma = new PrismaClient({ adapter: new PrismaPg({}) });
 const lines = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
