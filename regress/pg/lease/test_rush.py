@@ -61,7 +61,7 @@ def rush(db, holder, callers, sql):
 
 @EDITIONS
 def test_every_caller_of_a_burst_gets_the_free_key(large, edition):
-    with installed(large, edition, os.environ.get("OLD")) as db, busy_processors():
+    with installed(large, edition) as db, busy_processors():
         holder, callers = db.connect(), [db.connect() for _ in range(30)]
         for _ in range(20):
             assert rush(db, holder, callers, "SELECT fence_lock('n', 'k', wait_ms => 15000)") == []
@@ -70,7 +70,7 @@ def test_every_caller_of_a_burst_gets_the_free_key(large, edition):
 
 @EDITIONS
 def test_200_waiters_that_have_written_all_commit(large, edition):
-    with installed(large, edition, os.environ.get("OLD")) as db, busy_processors():
+    with installed(large, edition) as db, busy_processors():
         db.observer.execute("CREATE TABLE noted(pid int); CREATE TABLE counter AS SELECT 0 AS n")
         # The subquery's value is stale unless the lock has waited for the last commit.
         assert rush(db, db.connect(), [db.connect() for _ in range(200)],
