@@ -6,7 +6,7 @@ from figure import Figure
 HOLDS = {"<=": operator.le, "<": operator.lt, ">=": operator.ge, "=": operator.eq}
 
 # The parts that measure them.
-PARTS = ("job", "append", "batch", "locks", "campaigns", "sqlite", "released")
+PARTS = ("job", "append", "batch", "locks", "campaigns", "rush", "sqlite", "released")
 TARGETS = [
     ("a job on psycopg 3 or pg: round trips added to a statement", "job.added_trips", "<= 0"),
     ("… in transactions, time vs an advisory lock, with 1 ms of delay: extension",
@@ -19,6 +19,8 @@ TARGETS = [
     ("… renewing 1,000 keys, instructions vs one UPDATE", "extension.renew_many.instructions_ratio", "<= 1.05"),
     ("fence_lock on a hot key, turns vs an advisory lock: extension", "campaigns.extension.hot.fence_lock_ratio", ">= 0.9"),
     ("… SQL edition", "campaigns.sql.hot.fence_lock_ratio", ">= 0.65"),
+    ("SQL edition: cores that 20 waiters use in fence_lock", "rush.sql.20.fence_lock.cores", "<= 0.05"),
+    ("… 200 waiters", "rush.sql.200.fence_lock.cores", "<= 0.5"),
     ("SQLite: fenced_append from Python, CPU vs an INSERT", "sqlite.python.append.cpu_ratio", "<= 1.5"),
     ("… a batch of 1,000, time vs INSERTs", "sqlite.normal.b1000_ratio", "<= 2.1"),
     ("SQL edition: any call's instructions vs the last release", "released.instructions_ratio", "<= 1.03")]

@@ -15,7 +15,7 @@ sys.path.append(str(BENCH))
 import job_programs  # noqa: E402 (the line before is for these)
 import plot  # noqa: E402
 from figure import Figure  # noqa: E402
-from parts import recovery, scaling  # noqa: E402
+from parts import recovery, rush, scaling  # noqa: E402
 from parts.sql_edition import SqlStage  # noqa: E402
 from recovery_faults import FAULTS  # noqa: E402
 from recovery_teams import STALE, Contestant, Result  # noqa: E402
@@ -84,11 +84,11 @@ def test_a_long_whisker_does_not_move_the_number_of_its_bar():
 
 def test_a_run_leaves_figures_and_their_targets(tmp_path):
     done = subprocess.run([BENCH / "run.py", "--scale", "smoke", "--out", tmp_path, "append", "batch", "traces", "acquire",
-                           "quorum", "sql_edition", "campaigns", "fleets"],
+                           "quorum", "sql_edition", "campaigns", "rush", "fleets"],
                           capture_output=True, text=True, check=False, timeout=300)
     assert done.returncode == 0, done.stderr
     figures = json.loads((tmp_path / "latest.json").read_text())
-    assert {key for _, key, _ in TARGETS if key.startswith(("pg.", "campaigns."))} <= set(figures)
+    assert {key for _, key, _ in TARGETS if key.startswith(("pg.", "campaigns.", "rush.sql.20."))} <= set(figures)
     assert len(plot.costs(figures)) == 1
     # Only the hand-written renewal waits for the disk.
     assert figures["acquire.fence.renew.flushes"] < 0.5 < figures["acquire.table.renew.flushes"]
@@ -102,6 +102,19 @@ def test_a_run_leaves_figures_and_their_targets(tmp_path):
     heading, table, *_ = done.stdout.split("\n\n")
     assert heading == "### Targets"
     assert len(table.splitlines()) == 2 + sum(key in figures for _, key, _ in TARGETS)
+
+
+@pytest.mark.parametrize("lock, error", [
+    # Only the holder locks the row, so every waiter reads the counter before it waits.
+    ("UPDATE counter SET n = n WHERE NOT EXISTS (TABLE written)", "an update was lost"),
+    ("SELECT fence.fence_lock('bench', 0, 30000, 0)", "3 of 3 waiters failed")], ids=["lost", "refused"])
+def test_a_rush_fails_unless_every_waiter_has_its_turn(server, monkeypatch, lock, error):
+    monkeypatch.setitem(rush.LOCKS, "faulty", lock)
+    with Stage(server) as stage:
+        stage.sql(rush.TABLES)
+        holder, *waiters = (stage.connect() for _ in range(4))
+        with pytest.raises(RuntimeError, match=error):
+            rush.rush(stage, holder, waiters, 0, "faulty")
 
 
 def test_the_job_has_500_reads_and_200_writes():
