@@ -27,7 +27,12 @@ def call(text: str) -> Work:
     return Work([f"SELECT * FROM fence.{text}"])
 
 
+def in_transaction(text: str) -> Work:
+    return Work(["BEGIN", f"SELECT {text}", "COMMIT"])
+
+
 ROWS = 100
+FENCE_LOCK = "fence.fence_lock({namespace}, {key})"
 ASSERT = f"SELECT fence.fence_assert({OWNER})"
 UPDATE = "UPDATE {} SET balance = balance + 1"
 CASES = {
@@ -46,6 +51,10 @@ CASES = {
         "COMMIT"])),
     "acquire": ("acquire and release", acquire.PAIRS["fence"].but(prefix="leased-")),
     "acquire_new": ("acquire of a new key", call("fence_acquire({namespace}, 'new' || {idx})")),
+    "acquire_unleased": ("acquire without a lease, of a key that was not released",
+                         call("fence_acquire({namespace}, {key}, 0)").but(prefix="unleased-")),
+    "acquire_refused": ("a refused try_fence_acquire", campaigns.CALLS["poll"][1]),
+    "lock": ("fence_lock in a block", in_transaction(FENCE_LOCK).but(prefix="locked-")),
     "campaign": ("campaign and resign", campaigns.CALLS["pair"][-1]),
     "poll": ("a refused poll", campaigns.CALLS["poll"][-1]),
     "claim": ("claim", Work([CLAIM], prefix="raised-")),
@@ -90,7 +99,7 @@ LOCKS = {
                      for text in campaigns.BATCHES.values())),
     "fence_lock": ("a transaction with fence_lock vs an advisory lock",
                    *(Work(["BEGIN", f"SELECT {lock}", *TURN]) for lock in (
-                       "pg_advisory_xact_lock({number})", "fence.fence_lock({namespace}, {key})")))}
+                       "pg_advisory_xact_lock({number})", FENCE_LOCK)))}
 
 
 class ReleasedStage(SqlStage):
