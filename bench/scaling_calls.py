@@ -114,6 +114,8 @@ WRITES = [
     call(f"fence_acquire('n', 'lease'); fence_renew({ACQUIRED}); fence_release({ACQUIRED})"),
     call("try_fence_acquire('n', 'held7')"),
     call("BEGIN; fence_lock('n', 'turns'); COMMIT"),
+    call("BEGIN; try_fence_lock('n', 'tried'); COMMIT"),
+    call("BEGIN; try_fence_lock('n', 'held7'); COMMIT", label="try_fence_lock of a leased key"),
     call("fence_campaign('n', 'led', '{new}'); fence_resign('n', 'led', '{new}')"),
     call(f"fence_campaign('n', 'held8', {W})", label="a poll"),
     call("""fence_renew_many('[{{"namespace": "n", "key": "k", "epoch": 1, "writer": "%s"}}]')"""

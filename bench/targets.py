@@ -19,6 +19,8 @@ TARGETS = [
     ("… renewing 1,000 keys, instructions vs one UPDATE", "extension.renew_many.instructions_ratio", "<= 1.05"),
     ("fence_lock on a hot key, turns vs an advisory lock: extension", "campaigns.extension.hot.fence_lock_ratio", ">= 0.9"),
     ("… SQL edition", "campaigns.sql.hot.fence_lock_ratio", ">= 0.65"),
+    ("a skip by try_fence_lock, instructions vs an advisory lock: extension",
+     "extension.try_skip.instructions_ratio", "<= 1.5"),
     ("SQL edition: cores that 20 waiters use in fence_lock", "rush.sql.20.fence_lock.cores", "<= 0.05"),
     ("… 200 waiters", "rush.sql.200.fence_lock.cores", "<= 0.5"),
     ("SQLite: fenced_append from Python, CPU vs an INSERT", "sqlite.python.append.cpu_ratio", "<= 1.5"),

@@ -1,9 +1,9 @@
-"""Server instructions: the SQL edition vs the last release, the extension's locks vs plain SQL."""
+"""Server instructions: the SQL edition vs the last release, and locks vs plain SQL."""
 # The modules of bench/ have no annotations and are not on the path that mypy searches.
 # mypy: disable-error-code="import, misc"
 import json
 from pathlib import Path
-from typing import Any, Iterable
+from typing import Any, Iterable, Iterator
 
 import bulk_cases
 import callgrind
@@ -100,6 +100,8 @@ LOCKS = {
     "fence_lock": ("a transaction with fence_lock vs an advisory lock",
                    *(Work(["BEGIN", f"SELECT {lock}", *TURN]) for lock in (
                        "pg_advisory_xact_lock({number})", FENCE_LOCK)))}
+TRIES = {"advisory": "pg_try_advisory_xact_lock({number})",
+         "fence": "fence.try_fence_lock({namespace}, {key})"}
 
 
 class ReleasedStage(SqlStage):
@@ -138,8 +140,38 @@ def count_locks(report: Report) -> None:
                   for name, (title, *_) in LOCKS.items()])
 
 
+def tries_of(stage: Stage, report: Report, edition: str) -> Iterator[list[object]]:
+    works = {name: in_transaction(text) for name, text in TRIES.items()}
+    probe = "SELECT " + ", ".join(TRIES.values()).format(
+        number=0, namespace=f"'{NAMESPACE}'", key=f"'{key_of(0)}'")
+    holder, other = stage.connect(), stage.connect()
+    # The lease must outlast the count, or a try would evict the holder.
+    holder.execute("BEGIN; SELECT pg_advisory_xact_lock(0),"
+                   f" fence.fence_lock('{NAMESPACE}', '{key_of(0)}', 3600000)")
+    for case, wins in ("skip", False), ("win", True):
+        if wins:
+            holder.execute("COMMIT")
+        plain, fence = callgrind.by_driver(stage, works, REPEATS).values()
+        if other.execute(probe).fetchone() != (wins, wins):
+            raise RuntimeError(f"the tries that were counted as a {case} had another result")
+        yield [edition, case, plain, fence,
+               report.note(f"{edition}.try_{case}.instructions_ratio", fence / plain)]
+
+
+def count_tries(report: Report) -> None:
+    with (Server(conf=callgrind.SETTINGS) as server, Stage(server) as extension,
+          SqlStage(server) as sql):
+        server.stop()
+        server.start(under=callgrind.command(server))
+        rows = [*tries_of(extension, report, "extension"), *tries_of(sql, report, "sql")]
+    report.table("A try with BEGIN and COMMIT: instructions, by a driver",
+                 ("edition", "result", "pg_try_advisory_xact_lock", "try_fence_lock", "ratio"),
+                 rows)
+
+
 def run(_server: Server, _scale: Any, report: Report) -> None:
     count_locks(report)
+    count_tries(report)
     before, now = count(ReleasedStage), count(SqlStage)
     report.note("released.instructions_ratio", max(now[name] / before[name] for name in CASES))
     report.table(f"The SQL edition: instructions beside {RELEASE}, by a driver",
