@@ -3547,9 +3547,9 @@ BEGIN
         END);
 END $$;
 
--- Returns true as soon as nobody has the ticket, and gives up after at most most_ms. A winner cannot
--- release its ticket before its transaction ends, so nothing would wake the next waiter if that
--- winner paused. The wait therefore ends early enough to evict it, and also stays below the usual
+-- Returns true as soon as nobody has the ticket, and gives up after at most most_ms. A winner keeps
+-- its ticket until its transaction ends, so nothing would wake the next waiter if that winner
+-- paused. The wait therefore ends early enough to evict it, and also stays below the usual
 -- deadlock_timeout.
 CREATE OR REPLACE FUNCTION fence_internal.await_ticket(me fence_internal.claimant, ticket integer,
   most_ms bigint)
@@ -3565,8 +3565,8 @@ EXCEPTION
   WHEN lock_not_available OR deadlock_detected THEN
     RETURN false;
 END $$;
--- Deadlocks of the callers that wait for a key. They wait in short attempts or poll, so the server's
--- own check seldom runs for them, and does not know that each of them waits for the key's holder.
+-- Deadlocks of the callers that wait for a key. They wait in short attempts or poll, so the server
+-- seldom checks them, and does not know that each of them waits for the key's holder.
 
 -- Whether the session waits for itself, directly or behind others. The walk stops at a waiter for a
 -- key whose pid is above highest_pid. A waiter's ticket must match its waiting lock, or an

@@ -21,10 +21,9 @@ bool wait_in_slices(const LOCKTAG& opener, int64_t deadline) {
   }
   bool held = false;
   do {
-    const int64_t due = Max(read_claimants_deadline() - slice_ms, monotonic_ms() + slice_ms);
-    held =
-        try_hold_lock_for(opener, ShareLock,
-                          time_left(layer(Layer::latest_deadline) ? Min(due, deadline) : deadline));
+    const int64_t next = Max(read_claimants_deadline() - slice_ms, monotonic_ms() + slice_ms);
+    const int64_t until = layer(Layer::latest_deadline) ? Min(next, deadline) : deadline;
+    held = try_hold_lock_for(opener, ShareLock, time_left(until));
   } while (!held && monotonic_ms() < deadline);
   return held;
 }

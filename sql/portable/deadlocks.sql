@@ -1,5 +1,5 @@
--- Deadlocks of the callers that wait for a key. They wait in short attempts or poll, so the server's
--- own check seldom runs for them, and does not know that each of them waits for the key's holder.
+-- Deadlocks of the callers that wait for a key. They wait in short attempts or poll, so the server
+-- seldom checks them, and does not know that each of them waits for the key's holder.
 
 -- Whether the session waits for itself, directly or behind others. The walk stops at a waiter for a
 -- key whose pid is above highest_pid. A waiter's ticket must match its waiting lock, or an

@@ -125,9 +125,9 @@ BEGIN
         END);
 END $$;
 
--- Returns true as soon as nobody has the ticket, and gives up after at most most_ms. A winner cannot
--- release its ticket before its transaction ends, so nothing would wake the next waiter if that
--- winner paused. The wait therefore ends early enough to evict it, and also stays below the usual
+-- Returns true as soon as nobody has the ticket, and gives up after at most most_ms. A winner keeps
+-- its ticket until its transaction ends, so nothing would wake the next waiter if that winner
+-- paused. The wait therefore ends early enough to evict it, and also stays below the usual
 -- deadlock_timeout.
 CREATE FUNCTION fence_internal.await_ticket(me fence_internal.claimant, ticket integer,
   most_ms bigint)

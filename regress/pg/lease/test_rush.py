@@ -72,7 +72,7 @@ def test_every_caller_of_a_burst_gets_the_free_key(large, edition):
 def test_200_waiters_that_have_written_all_commit(large, edition):
     with installed(large, edition) as db, busy_processors():
         db.observer.execute("CREATE TABLE noted(pid int); CREATE TABLE counter AS SELECT 0 AS n")
-        # The subquery's value is stale unless the lock has waited for the last commit.
+        # A wait for the row does not evaluate the subquery again, so only the lock prevents a loss.
         assert rush(db, db.connect(), [db.connect() for _ in range(200)],
                     f"BEGIN; {WRITE}; SELECT fence_lock('n', 'k');"
                     " UPDATE counter SET n = (SELECT n + 1 FROM counter); COMMIT") == []
