@@ -97,7 +97,8 @@ def test_a_later_waiter_that_blocks_the_owner_causes_no_deadlock(scene, lock):
 
 @pytest.mark.parametrize("before, call", [("", {}), (WRITE, {}), (WRITE, LOCK)],
                          ids=["acquire", "acquire after a write", "lock after a write"])
-def test_waiters_keep_their_order_and_read_pg_locks_only_when_woken(scene, sql_server, before, call):
+def test_waiters_keep_their_order_and_read_pg_locks_only_when_woken(
+        scene, sql_server, before, call):
     sql_server.sql("GRANT SET ON PARAMETER track_functions TO app")
     waiters = [Waiter(scene) for _ in range(5)]
     last = Waiter(scene, "SET track_functions = pl", f"BEGIN; {before}; SAVEPOINT s", wait_ms=1200,
@@ -105,7 +106,8 @@ def test_waiters_keep_their_order_and_read_pg_locks_only_when_woken(scene, sql_s
     sql_server.sql("REVOKE SET ON PARAMETER track_functions FROM app")
     assert last.call.get() == "ZF016"
     last.session.execute("ROLLBACK TO s")
-    assert scene.ask("""SELECT sum(calls) FROM pg_stat_xact_user_functions JOIN pg_proc ON oid = funcid
+    assert scene.ask("""SELECT sum(calls)
+        FROM pg_stat_xact_user_functions JOIN pg_proc ON oid = funcid
         WHERE prosrc ~ 'fence_internal[.](lock|hold)\\M'""", by=last.session) == 1
     assert served(scene, *waiters) == [2, 3, 4, 5, 6]
 

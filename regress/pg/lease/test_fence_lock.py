@@ -87,7 +87,7 @@ def test_a_busy_holder_commits_after_its_lease(scene):
 
 # What waits for the key, and its result once the holder has committed.
 WAITS = {"lock": ("SELECT fence.fence_lock('n', '{key}') ->> 'epoch'", "3"),
-         "append": (f"SELECT fence.fenced_append('n', '{{key}}', 1, '{owner(1)}', 0, 'p')", "ZF001"),
+         "append": (f"SELECT fence.fenced_append('n', '{{key}}', 1, '{owner(1)}', 0, '')", "ZF001"),
          "depose": ("SELECT fence.fence_depose('n', '{key}')", True)}
 
 
@@ -150,7 +150,8 @@ def test_a_deferred_trigger_passes_those_who_wait_for_its_transaction(scene, riv
         wait_until(lambda: scene.ask("SELECT count(*) FROM pg_locks WHERE pid = %s AND objsubid"
                                      " IN (2, 20454)", other.info.backend_pid))
     else:
-        assert not scene.ask("SELECT fence.fence_campaign('n', %s, %s)", scene.key, owner(1))["owned"]
+        poll = scene.ask("SELECT fence.fence_campaign('n', %s, %s)", scene.key, owner(1))
+        assert not poll["owned"]
     assert holder.execute("COMMIT").statusmessage == "COMMIT"
     assert rival == "campaign" or call.get() in ("2", "3")
 

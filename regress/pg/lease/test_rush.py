@@ -45,8 +45,8 @@ def send(session, sql):
 
 def errors(session):
     """Those of the statements that were sent."""
-    return [one.error_field(pq.DiagnosticField.SQLSTATE) for one in iter(session.pgconn.get_result, None)
-            if one.status == pq.ExecStatus.FATAL_ERROR]
+    return [one.error_field(pq.DiagnosticField.SQLSTATE)
+            for one in iter(session.pgconn.get_result, None) if one.status == pq.ExecStatus.FATAL_ERROR]
 
 
 def rush(db, holder, callers, sql):
