@@ -8,7 +8,6 @@ import pytest
 import release
 from lock_queues import installed
 from program import wait_until
-from psycopg import pq
 from sql_edition import SqlServer
 
 # The SQL edition showed the faults.
@@ -45,8 +44,8 @@ def send(session, sql):
 
 def errors(session):
     """Those of the statements that were sent."""
-    return [one.error_field(pq.DiagnosticField.SQLSTATE)
-            for one in iter(session.pgconn.get_result, None) if one.status == pq.ExecStatus.FATAL_ERROR]
+    results = iter(session.pgconn.get_result, None)
+    return [one.error_message for one in results if one.error_message]
 
 
 def rush(db, holder, callers, sql):
