@@ -81,7 +81,7 @@ VALUES = "count(*) FROM fenced_values WHERE namespace = $ns"
 OWNED = "count(*) FROM oplog_metadata WHERE namespace = $ns"
 DELETED = "count(*) FROM oplog_status WHERE namespace = $ns AND deleted"
 RAISED = "epoch FROM oplog_metadata WHERE namespace = $ns AND key = 'k'"
-TRUE = "t|true"
+TRUE, FALSE = "t|true", "f|false"
 
 LOGS = {
     "claim": Call("oplog_metadata_upsert($ns, 'k' || $1, 1, $a)", "NULL", stored=OWNED),
@@ -134,6 +134,8 @@ LEASES = {
     # On SQLite, a call that may wait cannot write while a neighbour in a shared cache reads.
     "lock": Call("fence_lock($ns, 'k')", '.*"epoch": "$1".*', stored=RAISED,
                  sqlite={"sql": "fence_lock($ns, 'k', 30000, 0)"}),
+    "try lock": Call("try_fence_lock($ns, 'k' || $1)", TRUE, stored=OWNED),
+    "skip lock": Call("try_fence_lock($ns, 'k')", FALSE, LEASED),
     # A lease that is longer than the last one has to be stored.
     "renew": Call(f"fence_renew({OWNER}, 60000 * $1)", '.*"remaining_ms": [1-9].*', CLAIM),
     "release": Call(f"fence_release({EACH_OWNER})", TRUE,
@@ -369,7 +371,7 @@ KEEPS = {
     **dict.fromkeys(["takeover", "try takeover", "acquire", "renew", "assert many", "release lock",
                      "release locks", "campaign again", "lock"], EPOCH),
     **dict.fromkeys(["claim", "delete", "try acquire", "release", "campaign", "resign", "depose",
-                     "once"], KEY),
+                     "once", "try lock"], KEY),
     **dict.fromkeys(["poll", "renew many"], ROW),
     "claim many": 2 * EPOCH, "insert": 2 * CALLBACK, "copy": 4 * CALLBACK,
     "assert lock": 2 * CALLBACK,

@@ -2,7 +2,7 @@
 import hashlib
 import re
 
-from matrix.calls import EPOCH, HOLDER, SQLITE, TRUE, table_of
+from matrix.calls import EPOCH, FALSE, HOLDER, SQLITE, TRUE, table_of
 
 SPELLINGS = {
     r"::\w+": "",
@@ -12,7 +12,7 @@ SPELLINGS = {
     r"lpad\(to_hex\((.*?)\), 16, '0'\)": r"printf('%016x', \1)",
     r"(\d+ \* \$1)": r"(\1)",  # here || binds more tightly than *
 }
-RESULTS = {TRUE: "1", "": "NULL"}
+RESULTS = {TRUE: "1", FALSE: "0", "": "NULL"}
 # In bytes: the assertions that a transaction keeps of a repetition, and the number of delegations
 # that a connection remembers for each of 4,096 holders.
 ASSERTIONS, HOLDERS_COUNT = 320, 100

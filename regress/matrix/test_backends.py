@@ -128,7 +128,9 @@ def calls_that_wait(pair):
     table = {name: call for name, call in table_under("quorum").items()
              if ALONE in call.needs and not call.error}
     waiting = cut_short(pair, table, "client", "cancel")
-    assert {"claim", "acquire", "lock", "register", "set policy", "accept token"} <= set(waiting)
+    assert {"claim", "acquire", "lock", "try lock", "register", "set policy",
+            "accept token"} <= set(waiting)
+    assert "skip lock" not in waiting
     return waiting
 
 
