@@ -132,6 +132,8 @@ def acquire(key, lease_ms=0):
 def assert_only_writers_lock(database):
     lock = "SELECT fence_lock('orders', 'locked')->>'epoch'"
     assert [database.ask(role, lock) for role in ("auditor", APP)] == ["42501", "1"]
+    try_lock = "SELECT try_fence_lock('orders', 'locked')"
+    assert [database.ask(role, try_lock) for role in ("auditor", APP)] == ["42501", True]
 
 
 def assert_fenced(database, epoch=7, writer=A):

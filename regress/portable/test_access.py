@@ -16,7 +16,7 @@ WRITES = ["fence_acquire('n', {key})", "try_fence_acquire('n', {key})", "fence_r
           "fenced_put_text({owner}, 'x', 'p')", "fenced_remove({owner}, 'x')",
           "fence_assert({owner})", "fence_assert_many('n', jsonb_build_array({key}), 1, {writer})",
           "fence_assert_keys('n', ARRAY[{key}], 1, {writer})", "fence_evict({owner})",
-          "fence_drain({owner}, 0)", "fence_lock('n', {key})"]
+          "fence_drain({owner}, 0)", "fence_lock('n', {key})", "try_fence_lock('n', {key})"]
 VIEWS = ["oplog_metadata", "oplog_entries", "oplog_status", "fenced_values", "fence_leases",
          "fence_holders", "fence_namespaces", "fence_protected"]
 
@@ -114,3 +114,4 @@ def test_a_revoked_role_cannot_take_the_key_that_it_released(scene):
     assert scene.run(db, campaign) == "42501"
     assert scene.run(db, "SELECT fence.fence_acquire('n', {key})") == "42501"
     assert scene.run(db, "SELECT fence.fence_lock('n', {key})") == "42501"
+    assert scene.run(db, "SELECT fence.try_fence_lock('n', {key})") == "42501"

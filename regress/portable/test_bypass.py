@@ -189,7 +189,7 @@ def test_a_second_epoch_does_not_cover_what_the_first_wrote(scene):
     seconds = ("fence_assert({owner})", "oplog_metadata_upsert({owner})",
                "oplog_metadata_upsert('n', {key}, 3, {writer})", "fence_acquire('n', {key})",
                "fenced_append({owner}, 9, 'p')", "fence_release({owner})", "fenced_delete({owner})",
-               "fence_lock('n', {key})")
+               "fence_lock('n', {key})", "try_fence_lock('n', {key})")
     for first, second in itertools.product((STALE, f"{ASSERT}; {INSERT}"), seconds):
         scene.key += "+"
         scene.claim(1)

@@ -32,11 +32,15 @@ def test_a_view_reads_what_both_roles_may(scene, code_reads, session_reads, in_f
     assert [scene.run(session, one) for one in (call, refresh)] == [in_function, in_view]
 
 
-def test_a_body_needs_execute_on_its_released_function(scene):
+@pytest.mark.parametrize("function, call", [
+    ("oplog_keys", "read_keys(current_user, 'n', '', NULL, 1)"),
+    ("try_fence_lock(text, text, bigint)",
+     "try_for_transaction(current_user, 'n', {key}, 60000, now(), NULL)")], ids=["read", "try"])
+def test_a_body_needs_execute_on_its_released_function(scene, function, call):
     role, session = scene.writer_role("n")
-    body = "SELECT fence_internal.read_keys(current_user, 'n', '', NULL, 1)"
+    body = f"SELECT fence_internal.{call}"
     assert scene.run(session, body) is None
-    scene.installer.execute(f"REVOKE EXECUTE ON FUNCTION fence.oplog_keys FROM {role}")
+    scene.installer.execute(f"REVOKE EXECUTE ON FUNCTION fence.{function} FROM {role}")
     assert scene.run(session, body) == "42501"
 
 
@@ -71,7 +75,8 @@ def test_a_release_in_a_view_evicts_no_claimant(scene):
 @pytest.mark.parametrize("call", [
     "fence_install()", "fence_test_reset()", "fence_config('evict_after', 500)", "fence_adopt()",
     "fence_purge('n', 0)", "fence_declare_restore()", "fence_lineage_accept()",
-    "fence_sweep('n', 0, NULL)", "fence_grant_reader('app')", "fence_check({owner})"])
+    "fence_sweep('n', 0, NULL)", "fence_grant_reader('app')", "fence_check({owner})",
+    "try_fence_lock('n', {key})"])
 def test_not_even_the_installers_view_does_more_than_read(scene, call):
     scene.claim(1)
     view = "CREATE MATERIALIZED VIEW own AS SELECT fence.{}::text".format

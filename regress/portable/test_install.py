@@ -66,7 +66,8 @@ def test_the_dump_of_a_release_restores_whole_and_is_fenced(empty, version, upgr
     assert empty.psql(INSTALLER, dump, "-o", "/dev/null") == ""
     if upgraded:
         assert install(empty) == ""
-        assert empty.ask(APP, "SELECT fence_lock('orders', 'o-1')") == "ZF007"
+        for lock in "fence_lock", "try_fence_lock":
+            assert empty.ask(APP, f"SELECT {lock}('orders', 'o-1')") == "ZF007"
     assert empty.ask(APP, claim("o-1", 8, B)) == "ZF007"
     empty.execute(INSTALLER, "SELECT fence_adopt(); SELECT fence_lineage_accept()")
     empty.assert_as_recorded(version)

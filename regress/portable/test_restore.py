@@ -236,6 +236,8 @@ def test_a_promoted_standby(primary):
     primary.execute(APP, claim("led", 9, A) + "; SELECT fence_depose('orders', 'led'),"
                                               " fence_acquire('orders', 'led', 100)")
     primary.execute(APP, lock := "SELECT fence_lock('orders', 'locked', wait_ms => 0)")
+    try_lock = "SELECT try_fence_lock('orders', '{}')".format
+    assert primary.ask(APP, try_lock("tried")) is True
     wait_until(lambda: len(primary.rows(APP, HISTORY)) == 2)
     replica = Replica(primary.server, "standby", 5433).start()
     standby = Database(primary.server, port=replica.port)
@@ -250,6 +252,7 @@ def test_a_promoted_standby(primary):
             calls = (append("o-1", 7, A, 13), claim("o-1", 7, A), acquire("known"),
                      f"SELECT fence_check('orders', 'o-1', 7, '{A}')")
             assert [outcome(db, call) for call in calls] == ["25006"] * 4
+            assert [outcome(db, try_lock(key)) for key in ("tried", "leased")] == ["25006"] * 2
 
             replica.promote()
             lost = int(primary.ask(APP, acquire("trimmed"))["epoch"])
@@ -258,6 +261,7 @@ def test_a_promoted_standby(primary):
             db.execute("ROLLBACK")
             assert [outcome(db, calls[n]) for n in (0, 1, 3)] == ["ZF007"] * 3
             assert int(outcome(db, lock)["epoch"]) > 2**50
+            assert [outcome(db, try_lock(key)) for key in ("tried", "led")] == [True, False]
             assert MINUTE / 2 < outcome(db, acquire("trimmed", 100))["remaining_ms"] <= MINUTE
             standby.execute(INSTALLER, "SELECT fence_config('failover_wait', 200)")
             minted = outcome(db, "SELECT fence_acquire('orders', 'released', 100, 30000)")

@@ -71,8 +71,9 @@ def test_two_sweeps_beside_a_renewer_leave_no_lease(scene):
 
 
 @pytest.mark.parametrize("use", [f"SELECT fence.fence_assert({OWNER})", RENEW_MANY,
-                                 "SELECT fence.fence_lock({key}, 'k')"],
-                         ids=["assertion", "renewal", "lock"])
+                                 "SELECT fence.fence_lock({key}, 'k')",
+                                 "SELECT fence.try_fence_lock({key}, 'k')"],
+                         ids=["assertion", "renewal", "lock", "try"])
 def test_an_open_transaction_keeps_its_key_even_from_its_own_sweep(scene, use):
     abandon(scene)
     user = in_transaction(scene, use)

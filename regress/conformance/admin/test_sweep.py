@@ -113,6 +113,7 @@ def test_a_key_stays_while_a_transaction_uses_it(database, connect):
     database.rows("SET lock_timeout = '5s'")  # it waits for no key
     assertion = "fence_assert({owner})"
     for use in (*USES.values(), assertion, "fence_depose('n', 'k')", "fence_lock('n', 'k')",
+                "try_fence_lock('n', 'k')",
                 f"fence_assert_many('many', '{MANY}', 2, '{WRITER}'), {assertion}"):
         texts = acquire(user)
         user.rows("BEGIN")

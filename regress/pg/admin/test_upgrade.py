@@ -131,9 +131,10 @@ def test_the_cluster_opens_whole_and_its_owners_go_on(old, version, updated):
             old.sql(UPDATE)  # beside a session that has used the old objects
             assert_whole(db, version)
             assert db.execute(OF_TABLES).fetchall() == []
-            for role, epoch in ("auditor", "42501"), ("app", "1"):
+            for role, epoch, won in ("auditor", "42501", "42501"), ("app", "1", True):
                 db.execute(f"SET ROLE {role}")
                 assert outcome(db, "SELECT fence_lock('orders', 'new')->>'epoch'") == epoch
+                assert outcome(db, "SELECT try_fence_lock('orders', 'new')") == won
             db.execute("RESET ROLE")
         expected = db.execute("SELECT fence_version()").fetchone()[0] if updated else version
         assert old.sql("SELECT extversion FROM pg_extension WHERE extname = 'fence'") == expected

@@ -75,6 +75,7 @@ WRITES = [append_sql("k", 5, 9), append_sql("never", 1, 1), claim_sql("k", 5), c
           f"SELECT fence.fenced_publish('n', 'new', 5, '{owner(5)}', 'n', 'k', 2)",
           "SELECT fence.fence_namespace_set('n', 'optional')", "SELECT fence.fence_purge('n', 0)",
           "SELECT fence.fence_sweep('n', 0, NULL)", "SELECT fence.fence_lock('n', 'k')",
+          "SELECT fence.try_fence_lock('n', 'k')",
           "SELECT fence.fence_reset('n', 'k', 1)", "SELECT fence.fence_lineage_accept()"]
 
 

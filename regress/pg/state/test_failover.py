@@ -190,6 +190,10 @@ def test_an_acquire_without_a_lease_waits_only_if_the_recorded_epoch_had_one(kin
         db.execute("SELECT fence.fence_declare_restore()")
         for key in free + waiting:
             assert lease(db, key)["remaining_ms"] > 1000, key
+        with db.transaction(force_rollback=True):
+            for key in free + waiting:
+                won = answer(db, f"SELECT fence.try_fence_lock('n', '{key}')")
+                assert won is (key in free), key
         assert [key for key in free + waiting if acquire(db, key)["owned"]] == free
         for key in waiting:
             assert answer(db, f"SELECT fence.fence_lock('n', '{key}', 100, 0)") == "ZF016", key

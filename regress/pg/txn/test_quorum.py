@@ -25,6 +25,7 @@ CHANGES = [
     "fence_acquire('all', 'acquired', 0)",
     "try_fence_acquire('all', 'acquired', 0)",
     "fence_lock('all', 'acquired')",
+    "try_fence_lock('all', 'acquired')",
     f"fence_renew({MINE})",
     f"""fence_renew_many('[{{"namespace": "all", "key": "k", "epoch": 1, "writer": "{A}"}}]')""",
     f"fence_campaign('all', 'led', '{A}')",
@@ -253,7 +254,8 @@ def test_in_a_block_or_pipeline_the_commit_is_the_acknowledgement(pair, scene):
     pair.cut()
     for sql in (scene.claim_sql(1), f"SELECT fence.fence_renew({mine})",
                 f"SELECT fence.fence_release({mine})", scene.claim_sql(2),
-                "SELECT fence.fence_lock('n', 'locked')"):
+                "SELECT fence.fence_lock('n', 'locked')",
+                "SELECT fence.try_fence_lock('n', 'locked')"):
         block = f"BEGIN; SAVEPOINT s; {sql}; RELEASE s"
         assert cut_short(pair, query("COMMIT"), before=block) == IN_DOUBT, sql
     wire = Wire(pair.primary, synchronous_commit="off")

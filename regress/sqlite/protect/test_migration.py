@@ -15,6 +15,7 @@ CALLS = {
     "acquire": "SELECT fence_acquire('n', 7)",
     "try_acquire": "SELECT try_fence_acquire('n', 7)",
     "lock": "SELECT fence_lock('n', 7)",
+    "try_lock": "SELECT try_fence_lock('n', 7)",
     "claim": f"SELECT oplog_metadata_upsert('n', 7, 1, '{OTHER}')",
     "claim_many": f"""SELECT oplog_metadata_upsert_many('n', '[{{"key": 7, "epoch": 1}}]',
                       '{OTHER}')""",
