@@ -23,10 +23,12 @@ def as_owner(cluster: Cluster, function: str, owner: Any) -> Any:
                        owner["writer"])
 
 
-@pytest.fixture(name="either", params=["new", "upgraded", "upgraded in a block", "from 0.3.0"])
+@pytest.fixture(name="either",
+                params=["new", "upgraded", "upgraded in a block", "from 0.3.0", "from 0.8.0"])
 def new_or_upgraded(servers: list[Server], request: pytest.FixtureRequest) -> Iterator[Cluster]:
     """With a key that was claimed before the upgrade, and a role that was granted before it."""
-    version = {"new": "", "from 0.3.0": "VERSION '0.3.0'"}.get(request.param, "VERSION '0.1.0'")
+    version = {"new": "", "from 0.3.0": "VERSION '0.3.0'",
+               "from 0.8.0": "VERSION '0.8.0'"}.get(request.param, "VERSION '0.1.0'")
     with contextlib.closing(Cluster(servers, version)) as cluster:
         cluster.ask("SELECT fence.fence_distribute()")
         cluster.grant("n")
@@ -99,6 +101,21 @@ def test_a_lock_is_routed(either: Cluster) -> None:
         assert got == epoch
     acquire(either, 60000)
     assert outcome(either.ask, lock, either.key) == "ZF016"
+
+
+def test_a_try_is_routed(either: Cluster) -> None:
+    try_lock, lessee = "SELECT fence.try_fence_lock('n', %s, 60000)", either.connect(user="lessee")
+    assert [either.ask(try_lock, key, by=lessee) for key in (7, "7")] == [True, True]
+    assert either.ask("SELECT epoch FROM fence.oplog_status WHERE key = '7'") == 2
+    holder, elsewhere = either.at_key(), either.connect()
+    for session, expected in (elsewhere, "ZF012"), (holder, True):
+        session.execute("BEGIN")
+        assert outcome(lambda: either.ask(try_lock, either.key, by=session)) == expected
+    elsewhere.rollback()
+    assert either.ask(try_lock, either.key, by=lessee) is False
+    holder.rollback()
+    acquire(either, 60000)
+    assert either.ask(try_lock, either.key, by=lessee) is False
 
 
 def test_a_job_is_routed(either: Cluster) -> None:
