@@ -97,7 +97,13 @@ class Sessions:
         return self.running.pop(name)
 
     def blockers(self, name):
-        pids = self.ask("SELECT pg_blocking_pids(%s)", self.pids[name])
+        """The extension polls behind a claimant whose deadline comes before its own timeout."""
+        pids = self.ask("""
+            SELECT pg_blocking_pids(me) || ARRAY(
+              SELECT l.pid FROM pg_stat_activity AS a JOIN pg_locks AS l ON l.pid <> me
+              WHERE a.pid = me AND a.wait_event_type = 'Extension'
+                AND l.locktype = 'advisory' AND l.mode = 'ExclusiveLock' AND l.granted)
+            FROM CAST(%s AS integer) AS me""", self.pids[name])
         return {other for other in NAMES if self.pids[other] in pids}
 
     def is_blocked(self, name):
