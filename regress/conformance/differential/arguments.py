@@ -20,6 +20,7 @@ CALLS = {
     "fence_acquire": (["name", "key", "lease", "wait"], ""),
     "try_fence_acquire": (["name", "key", "lease", "wait"], ""),
     "fence_lock": (["name", "key", "term", "wait"], ""),
+    "try_fence_lock": (["name", "key", "term"], ""),
     "fence_renew": (OWNER + ["lease"], "owner"),
     "fence_release": (OWNER, "owner"),
     "fence_campaign": (["name", "key", "writer", "term", "label"], "owner"),

@@ -28,6 +28,7 @@ from conformance.differential import steps as said
 from conformance.differential.arguments import CALLS, Contract
 from conformance.differential.generator import KEYS, NAMESPACES, Generator
 from conformance.differential.lease_generator import HOUR
+from conformance.differential.lease_model import UNTOLD
 from conformance.minted import Minted
 from conformance.differential.model import Refused
 from conformance.differential.sides import agrees, alike, open_sides, result_of
@@ -122,6 +123,19 @@ class Run:
             raise Difference(step, len(self.taken), self.show(step, expected, answers))
         if step[0] not in said.COLUMNS:
             self.note_waiters(began)
+        if step[0] == "try_fence_lock" and expected is True:
+            self.note_untold_writer(tuple(said.arguments_for_model(step)[:2]))
+
+    def note_untold_writer(self, where):
+        """A try does not return the writer that it mints, but views and refusals show it."""
+        if self.model.key(where).writer != UNTOLD:
+            return
+        sql = ("SELECT writer FROM oplog_status"
+               f" WHERE namespace = {said.quoted(where[0])} AND key = {said.quoted(where[1])}")
+        for side, minted in zip(self.sides, self.minted):
+            for writer, in side.ask(["SELECT"], bool(self.model.stack), sql).rows:
+                if writer not in said.TOKENS:
+                    minted.shown.setdefault(writer, UNTOLD)
 
     def note_waiters(self, began):
         """Also those that a rollback would bring back."""

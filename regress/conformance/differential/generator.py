@@ -24,7 +24,7 @@ OUTSIDE = {
     "fence_release": 4, "fenced_append_text": 4, "fenced_put_text": 4, "fence_assert_keys": 0.3,
     "fence_campaign": 10, "fence_resign": 3, "fence_renew_many": 4, "fence_depose": 2.5,
     "fence_protect_columns": 1.2, "fence_protect_mode": 0.8, "fence_override": 0.1,
-    "fence_once": 4, "fence_finish": 3, "fence_sweep": 2.5, "fence_lock": 2,
+    "fence_once": 4, "fence_finish": 3, "fence_sweep": 2.5, "fence_lock": 2, "try_fence_lock": 2,
 }
 INSIDE = {
     "fenced_append": 15, "insert_fenced_append": 6, "fenced_append_many": 9, "fence_check": 4,
@@ -37,7 +37,7 @@ INSIDE = {
     "fenced_delete": 2, "fence_acquire": 4, "try_fence_acquire": 2, "fence_renew": 3,
     "fence_release": 5, "fence_campaign": 9, "fence_resign": 3, "fence_renew_many": 4,
     "fence_depose": 4, "fence_protect_columns": 1, "fence_protect_mode": 0.6, "fence_override": 1.5,
-    "fence_once": 3, "fence_finish": 3, "fence_lock": 4,
+    "fence_once": 3, "fence_finish": 3, "fence_lock": 4, "try_fence_lock": 4,
     **{call: 0.4 for call, (_, is_a) in CALLS.items() if "alone" in is_a},
 }
 DOOMED = {**{call: 2 if is_a == "rows" else 1 for call, (_, is_a) in CALLS.items()},

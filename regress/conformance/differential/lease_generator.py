@@ -63,6 +63,9 @@ class LeaseCalls:
         """It always passes wait_ms, because the default would wait a minute for a lease."""
         return [*self.fence_acquire(), 0][:4]
 
+    def try_fence_lock(self):
+        return self.fence_acquire()[:self.pick(2, 3)]
+
     def fence_renew(self):
         return [*self.written(), self.lease_ms()]
 

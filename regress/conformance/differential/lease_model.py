@@ -9,6 +9,7 @@ from conformance.minted import fingerprint, stand_in
 HISTORY_ROWS = 16
 JOB_VALUES = {"fence.tick", "fence.attempted", "fence.finished", "fence.skipped", "fence.step"}
 UNIX_US = 2 * 10**15  # no generated epoch is near it
+UNTOLD = "00000000"  # stands for the fingerprint of any writer that try_fence_lock has minted
 HOUR = 3600000  # leases last whole hours, so that none expires and what is left can be rounded
 
 
@@ -104,6 +105,15 @@ class Leases:
 
     def fence_lock(self, where, lease_ms, _wait_ms):
         return {**self.fence_acquire(where, 0), "remaining_ms": lease_ms}
+
+    def try_fence_lock(self, where, _lease_ms=None):
+        demand(self.namespace(where[0]).mode != "unfenced", "ZF012")
+        is_owned = self.key(where).standing() == "owned" and not self.is_released(where)
+        if is_owned and where in self.now.claims:
+            return True
+        if wins := self.has_turn(where):
+            self.take(where, UNTOLD, 0)
+        return wins
 
     def fence_campaign(self, where, writer, lease_ms, label=None):
         key = self.key(where)

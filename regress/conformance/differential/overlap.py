@@ -21,6 +21,7 @@ PASSED_AFTER_S = 1.9
 CALLS = {
     "acquire": "SELECT fence.try_fence_acquire({key}, {hour})",
     "acquire briefly": "SELECT fence.try_fence_acquire({key}, 0)",
+    "try lock": "SELECT fence.try_fence_lock({key}, {hour})",
     "campaign": "SELECT fence.fence_campaign({key}, {writer}, {hour})",
     "once": "SELECT fence.fence_once({key}, {writer}, {epoch}, NULL, {hour})",
     "step": "SELECT fence.fence_step({key}, {epoch}, {writer}, '{steps} failed')",
@@ -40,18 +41,18 @@ CALLS = {
     "ROLLBACK": "ROLLBACK",
     "COMMIT": "COMMIT",
 }
-TAKES = {"acquire", "acquire briefly", "campaign", "once", "depose", "depose at"}
+TAKES = {"acquire", "acquire briefly", "try lock", "campaign", "once", "depose", "depose at"}
 MAY_EVICT = {*TAKES, "renew many", "renew", "release", "resign", "COMMIT"}
 OWNERS = {"assert", "step", "finish", "renew", "renew many", "release", "resign"}
 NEVER_BLOCK = {"assert", "step", "BEGIN", "SAVEPOINT", "ROLLBACK TO", "ROLLBACK"}
 OUTSIDE = {"BEGIN": 12, "acquire": 1, "acquire briefly": 3, "campaign": 2, "depose": 1,
            "depose at": 1, "renew many": 1, "renew": 1, "release": 3, "resign": 3, "purge": 2,
-           "once": 2, "finish": 1}
+           "once": 2, "finish": 1, "try lock": 2}
 # The SQL edition takes and renews many keys only at READ COMMITTED.
 INSIDE = {"assert": 8, "update": 5, "renew": 2, "release": 2, "resign": 1, "SAVEPOINT": 2,
           "ROLLBACK TO": 2, "ROLLBACK": 0.5, "COMMIT": 3, "step": 3, "finish": 1}
 READ_COMMITTED = {**INSIDE, "acquire": 2, "campaign": 3, "depose": 3, "depose at": 1,
-                  "renew many": 1, "once": 1}
+                  "renew many": 1, "once": 1, "try lock": 2}
 # Whether a release gets a row of history depends on the clock, and `evicted` on who was idle.
 STORED = """SELECT json_build_array((SELECT n FROM {table}),
   (SELECT json_agg(json_build_array(epoch, writer IS NOT NULL)) FROM fence.oplog_status {where}),

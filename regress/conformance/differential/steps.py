@@ -8,6 +8,7 @@ import json
 
 from conformance.differential import tables
 from conformance.differential.arguments import CALLS, VIEWS, fingerprint
+from conformance.differential.lease_model import UNTOLD
 from conformance.minted import stand_in
 from conformance.run import WRITERS as STANDARD_WRITERS
 
@@ -17,6 +18,7 @@ WRITERS = {**STANDARD_WRITERS, **{f"{{{name}}}": f"{{{text.replace('-', '').uppe
 TOKENS = {fingerprint(text): name for name, text in STANDARD_WRITERS.items()}
 # Those that fence_acquire mints; a round of fuzz.py has no more steps.
 TOKENS.update({fingerprint(stand_in(number)): stand_in(number) for number in range(1, 1001)})
+TOKENS[UNTOLD] = "w1"  # a caller can only guess that writer
 TRANSACTION = {"BEGIN": "savepoint", "COMMIT": "commit", "ROLLBACK": "rollback",
                "SAVEPOINT": "savepoint", "ROLLBACK TO": "rollback_to", "RELEASE": "release"}
 COLUMNS = {
@@ -55,7 +57,8 @@ def applies(step, model):
     protection = model.now.protections.get(step[1]) if step[0].startswith("row_") else None
     if protection and protection.owned is not None and step[0] == "row_upsert":
         return False  # SQLite needs the key of a conflicting row, whatever the upsert changes
-    if step[0] == "fence_lock":  # Only PostgreSQL refuses a key that is asserted but not taken.
+    if step[0] in ("fence_lock", "try_fence_lock"):
+        # Only PostgreSQL refuses a key that is asserted but not taken.
         where = tuple(arguments_for_model(step)[:2])
         return where not in model.now.asserted or where in model.now.claims
     if step[0] not in TRANSACTION:

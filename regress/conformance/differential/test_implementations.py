@@ -81,7 +81,7 @@ def overlaps(sides, seeds):
 @rounds(short=25, long=150)
 def test_both_editions_agree_on_overlapping_transactions(sides, seeds):
     assert overlaps(sides, seeds) >= {TERMINATED, ("depose", BLOCKED), ("update", "UPDATE 1"),
-                                      ("assert", "ZF001")}
+                                      ("assert", "ZF001"), ("try lock", "t"), ("try lock", "f")}
 
 
 @pytest.mark.expects_in_log("fence terminated process")
