@@ -1,5 +1,5 @@
 """Transfers between random wallets. Each reads two balances and then stores new ones. No table is
-protected, so only fence_lock keeps an update from being lost."""
+protected, so only fence_lock or try_fence_lock keeps an update from being lost."""
 import time
 import uuid
 
@@ -26,9 +26,13 @@ class Teller(Worker):
         changes = list(zip(self.random.sample(range(self.wallets), 2), (-cents, cents)))
         changes = sorted(changes) if self.sorts else changes
         lease_ms = self.random.choice([100, 60000])  # A frozen holder of the first is evicted.
+        lock = "try_fence_lock" if self.chance(0.3) else "fence_lock"
         self.db.rows("BEGIN")
         for wallet, _ in changes * self.locks:
-            self.db.call("fence_lock", "wallets", wallet, lease_ms)
+            if not self.db.call(lock, "wallets", wallet, lease_ms):
+                self.db.rows("ROLLBACK")
+                self.note("skipped")
+                return
         balances = [one(self.reader, "SELECT cents FROM wallet WHERE id = ?", wallet)
                     for wallet, _ in changes]
         time.sleep(self.random.uniform(0, 0.01))
@@ -38,3 +42,4 @@ class Teller(Worker):
             self.db.rows("INSERT INTO entry VALUES (?, ?, ?)", name, wallet, change)
         self.db.rows("COMMIT")
         self.note("transferred", name)
+        self.note(lock)

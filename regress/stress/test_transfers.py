@@ -1,4 +1,5 @@
-"""Transfers under fence_lock lose no update and never deadlock, whoever freezes or dies."""
+"""Transfers under fence_lock and try_fence_lock lose no update and never deadlock, whoever freezes
+or dies."""
 import os
 import time
 
@@ -36,12 +37,15 @@ def long_freeze(crew, victim):
       for engine in ("sqlite", "postgresql", "sql"))])
 def test_no_update_is_lost(tellers, engine, count, seconds):
     faults = {freeze: 0.25, long_freeze: 3, kill: seconds / 10 + 0.5}
+    outcomes = {"fence_lock", "try_fence_lock"}
     if engine != "sqlite":
         faults[crash] = seconds / 5 + 1
+        outcomes.add("skipped")  # on SQLite, a try runs after the holder
     with tellers(count, faults) as crew:
         def has_met_all():
-            return len(crew.notes("transferred")) > 20 * seconds and all(
-                crew.injected[fault.__name__] for fault, gap in faults.items() if gap < seconds)
+            due = [fault.__name__ for fault, gap in faults.items() if gap < seconds]
+            return (len(crew.notes("transferred")) > 20 * seconds
+                    and all(crew.injected[name] for name in due) and all(map(crew.notes, outcomes)))
 
         crew.run(seconds, has_met_all)
         assert (crew.ask(WRONG_BALANCES), crew.notes("unexpected"), crew.damage()) == ([], [], [])
