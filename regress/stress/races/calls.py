@@ -9,6 +9,7 @@ WRITERS = {name: f"6f1c2a9e-3b7d-4e58-9a41-0c5d8e2f7b6{number}"
 CALLS = {
     "acquire": "fence_acquire({ns}, 'k', 2000000)",
     "lock": "fence_lock({ns}, 'k', 9000000, 0)",
+    "try_lock": "try_fence_lock({ns}, 'k', 10000000)",
     "campaign": "fence_campaign({ns}, 'k', {new}, 3000000)",
     "once": "fence_once({ns}, 'k', {new}, 7, NULL, 4000000)",
     "claim": "oplog_metadata_upsert({ns}, 'k', 2, {new})",

@@ -5,6 +5,8 @@ from typing import Any, NamedTuple
 TRY_AGAIN = "try again"
 LOST = ("ZF001", "ZF003")
 END_OWNERSHIP = ("depose", "depose_epoch", "delete", "release", "resign")
+# A try waits for these calls, because they take no key.
+TAKE_NO_KEY = ("sweep", "purge", "renew", "renew_many", "append", "finish")
 
 
 class Outcome(NamedTuple):
@@ -20,7 +22,8 @@ def comparable(call: str, answer: str) -> str:
             return TRY_AGAIN
         return json.dumps({name: value[name] for name in value
                            if name not in ("writer", "remaining_ms")})
-    return TRY_AGAIN if "ZF016" in answer or (call, answer) == ("purge", "0") else answer
+    did_nothing = (call, answer) in (("purge", "0"), ("try_lock", "f"))
+    return TRY_AGAIN if "ZF016" in answer or did_nothing else answer
 
 
 class Pair(NamedTuple):
@@ -31,8 +34,15 @@ class Pair(NamedTuple):
 
     def is_serial(self, got: Outcome) -> bool:
         """A call that says "try again" may also count as not made."""
-        rest = {name: answer for name, answer in got.answers.items() if answer != TRY_AGAIN}
+        rest = {name: answer for name, answer in got.answers.items()
+                if answer != TRY_AGAIN or not self.may_give_up(name, got)}
         return any(one in self.serial.values() for one in (got, Outcome(rest, got.state)))
+
+    def may_give_up(self, me: str, got: Outcome) -> bool:
+        """The caller of a try skips its work, so the other call must have had the key."""
+        other = "B" if me == "A" else "A"
+        return self.calls[me] != "try_lock" or (
+            self.calls[other] not in TAKE_NO_KEY and got.answers[other] != TRY_AGAIN)
 
     def harmless(self, got: Outcome, me: str, other: str, began_late: bool) -> str:
         """Names the known outcome that the session `me` has met, or returns "". With `began_late`,

@@ -43,10 +43,13 @@ def test_one_pair(start, target):
 @pytest.mark.parametrize("state", STATES)
 @pytest.mark.parametrize("target", TARGETS)
 def test_every_pair(start, target, state):
+    """FENCE_RACE=lock,acquire selects the pairs that include one of those calls."""
     search = start(target, state)
     only = os.environ.get("FENCE_RACE", "").split()
+    wanted = set(only[0].split(",") if only else CALLS)
+    pairs = [pair for pair in itertools.product(CALLS, repeat=2) if wanted & set(pair)]
     races = []
-    for pair in [only[:2]] if only else itertools.product(CALLS, repeat=2):
+    for pair in [only[:2]] if only[1:] else pairs:
         try:
             search.run(*pair, *map(int, only[2:]))
         except Race as race:
