@@ -108,8 +108,11 @@ proctype Session(byte me) {
     my.step = (my.in_block -> idle : claim_queued)
   }
 
-  // fence_acquire sleeps without the lock until the key looks free.
-  // Code: pg_ext/lease/acquire.cc wait_as_first
+  // fence_acquire sleeps without the lock until the key looks free. This step also covers
+  // fence_lock and try_fence_lock, which take the key by the same code. A try that takes no key
+  // stores nothing, and it evicts only a claimant that a waiter may evict. The model leaves out
+  // that a lock stores no lease, and after a promotion waits only if the stored epoch had one.
+  // Code: pg_ext/lease/acquire.cc wait_as_first try_once
   // Code: pg_ext/lease/takeover.cc Takeover::is_free
   // Code: core/lease/lease.cc lease_remaining_ms
   // Code: pg_ext/state/failover.cc missed_lease_ms
