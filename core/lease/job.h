@@ -98,7 +98,7 @@ bool write_attempt(const JobMarks& marks, const JobVerdict& verdict, int64_t epo
   if (verdict.state != JobState::due) {  // the previous owner has finished just now
     return put(skipped_mark, JobText(epoch).view());
   }
-  if (epoch - 1 > epoch_before) {
+  if (epoch > 1 && epoch - 1 > epoch_before) {  // A key that had only unfenced writes has epoch -1.
     FoundValue skipped;
     if (!read(skipped_mark, &skipped) || (!has_failed(marks.finished, skipped, epoch_before) &&
                                           !put(skipped_mark, JobText(epoch - 1).view()))) {

@@ -71,7 +71,7 @@ BEGIN
       OR schema = 'fence_internal_replaced'::regnamespace AND (kind IS NOT NULL OR name = ANY ('{record, entry, value,
         lease, handover, campaign, assertion, namespace, setting, protected, warned, override, access, lineage,
         history, released, timeline, term_began, wait_began, upgraded_branch, future_time, future_time_seen, claimant, invoker,
-        eviction, outcome, wal_marker}'))
+        eviction, outcome, wal_marker, request, standing, turn, queue_place}'))
     UNION SELECT g.tableoid, g.oid FROM pg_trigger AS g JOIN pg_proc AS p ON p.oid = g.tgfoid
     WHERE p.pronamespace = 'fence_internal_replaced'::regnamespace
     UNION SELECT tableoid, oid FROM pg_namespace WHERE nspname IN ('fence_replaced', 'fence_internal_replaced')
