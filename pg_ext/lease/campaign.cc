@@ -86,6 +86,7 @@ class Campaign {
   }
 
   CampaignResult wait(const Standing& standing, CampaignStep step) {
+    note_lost_poll(name_, writer_);
     if (step == CampaignStep::write_place) {
       // The place needs no WAL, but pruning a page on the way would make the commit wait.
       if (is_bare_call(call_)) {

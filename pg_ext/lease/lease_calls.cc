@@ -115,8 +115,10 @@ bool resign(FunctionCallInfo call, const RecordName& name, const WriterHash& wri
   const Mode mode = admit_release(owner);
   Record record = read_record(name, Reading::glance).ownership();
   // A campaign that the client has given up on may be winning right now. A claim in a procedure
-  // is not waited for, because a whole job may follow it.
-  if (record.writer != writer && has_brief_claim(name.hash) && wait_for_lone_claim(name.hash)) {
+  // is not waited for, because a whole job may follow it. Nor is one if this transaction has the
+  // campaign's latest poll, which has lost. That claim is a rival's, and may wait for a standby.
+  if (record.writer != writer && has_brief_claim(name.hash) && !has_lost_poll(name, writer) &&
+      wait_for_lone_claim(name.hash)) {
     record = read_record(name, Reading::glance).ownership();
   }
   owner.claimant.epoch = record.epoch;

@@ -114,6 +114,14 @@ void store_renewal(const Assertion& renewed) {
   }
 }
 
+void note_lost_poll(const RecordName& name, const WriterHash& writer) {
+  transaction_state.lost_poll = claimant_hash(name.hash, {0, writer});
+}
+
+bool has_lost_poll(const RecordName& name, const WriterHash& writer) {
+  return transaction_state.lost_poll == claimant_hash(name.hash, {0, writer});
+}
+
 void begin_renewing_rows() {
   watch_transaction();
   transaction_state.renews_rows = true;

@@ -20,6 +20,10 @@ int64_t pending_renewal_ms(const RecordName& name);
 const Assertion* find_release(const RecordName& name);
 bool is_released_here(const RecordName& name, int64_t epoch);
 
+// The transaction remembers its last poll of a campaign that did not get the key.
+void note_lost_poll(const RecordName& name, const WriterHash& writer);
+bool has_lost_poll(const RecordName& name, const WriterHash& writer);
+
 // At commit, after lock_and_check(): extends the lease of an assertion that has renew_ms.
 void store_renewal(const Assertion& renewed);
 

@@ -4,19 +4,38 @@
 
 extern "C" {
 #include "access/transam.h"
+#include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
 #include "commands/prepare.h"
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
 #include "utils/portal.h"
+#include "utils/syscache.h"
 }
 
 namespace fence {
 
 namespace {
 
+// Only a superuser can create a C function, so no other function can pass for this one.
+bool is_fence_resign(Oid function) {
+  HeapTuple row = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
+  if (!HeapTupleIsValid(row)) {
+    return false;
+  }
+  bool is_null = false;
+  const Datum symbol = SysCacheGetAttr(PROCOID, row, Anum_pg_proc_prosrc, &is_null);
+  const bool found = reinterpret_cast<Form_pg_proc>(GETSTRUCT(row))->prolang == ClanguageId &&
+                     !is_null && strcmp(TextDatumGetCString(symbol), "fence_pg_resign") == 0;
+  ReleaseSysCache(row);
+  return found;
+}
+
+// A client that does not wait resigns in its poll's statement. fence_resign reads none of the
+// application's rows, so the statement's snapshot does not matter to it.
 bool may_run_query(Oid function, void*) {
-  return function >= FirstNormalObjectId || func_volatile(function) == PROVOLATILE_VOLATILE;
+  return function >= FirstNormalObjectId ? !is_fence_resign(function)
+                                         : func_volatile(function) == PROVOLATILE_VOLATILE;
 }
 
 // The call's own arguments are computed before it.

@@ -21,6 +21,7 @@ struct TransactionState {
   bool covers_all_keys = false;    // holds Share of the domain
   bool changes_ownership = false;  // see quorum.h
   bool awaits_standbys = false;
+  uint64_t lost_poll = 0;  // see note_lost_poll()
   Assertions assertions;
   Assertions unfenced;  // keys that were written to without an epoch
   Assertions released;  // delegations and keys that are given back with the commit

@@ -8,6 +8,11 @@ HOUR = 3_600_000
 # The calls that take the key for so many ms, without waiting.
 TAKE = {"acquire": "try_fence_acquire('n', {key}, {ms})",
         "campaign": "fence_campaign('n', {key}, {writer}, {ms})"}
+# What every client sends for a call that does not wait; see docs/internals/client-protocol.md.
+RESIGNING_POLL = ("SELECT answer FROM fence.{poll} AS answer WHERE CASE WHEN answer->'position'"
+                  " IS NULL THEN true"
+                  " ELSE fence.fence_resign('n', %(key)s, %(writer)s) IS NOT NULL END")
+POLLS = ["fence_campaign('n', %(key)s, %(writer)s)", "fence_once('n', %(key)s, %(writer)s, 1)"]
 evicts = pytest.mark.expects_in_log("fence terminated process")
 
 

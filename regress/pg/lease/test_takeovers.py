@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 from copies import outcome
+from pg.handovers import POLLS, RESIGNING_POLL
 from protected import make_table
 from scene import Background, evict, owner, wait_until
 from wire import SYNC, bind, call, execute, parse
@@ -259,3 +260,18 @@ def test_also_in_a_named_portal_and_by_the_fast_path(scene, taken, wire):
                       "::regprocedure::oid")
     wire.send(call(claim, "n", taken, 3, owner(3)))
     assert wire.answers() == ["row NULL", "ready I"]
+
+
+@pytest.mark.parametrize("poll", POLLS, ids=["campaign", "once"])
+def test_a_poll_that_would_resign_wins_above_read_committed(scene, poll):
+    """Another function of the same name could read the key's rows with the old snapshot."""
+    def answer(statement):
+        return db.execute(statement, {"key": scene.key, "writer": owner(2)}).fetchone()[0]["owned"]
+
+    scene.claim(1)
+    db = scene.connect(options="-c default_transaction_isolation=serializable")
+    db.execute("CREATE FUNCTION pg_temp.fence_resign(text, text, text) RETURNS boolean"
+               " LANGUAGE plpgsql AS 'BEGIN RETURN true; END'")
+    statement = RESIGNING_POLL.format(poll=poll)
+    assert Background(answer, statement.replace("ELSE fence.", "ELSE pg_temp.")).get() == "ZF012"
+    assert answer(statement) is True

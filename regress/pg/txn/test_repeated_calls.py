@@ -2,6 +2,7 @@
 import contextlib
 
 import pytest
+from pg.handovers import POLLS, RESIGNING_POLL
 from scene import Background, owner, wait_until
 from synchronous import CANCELLED_WAIT, EDITIONS, with_both_editions
 
@@ -113,6 +114,24 @@ def test_which_calls_wait_for_the_standby(pair, connect):
 
     waited = [key for key, case in {**WAITS, **NEVER_WAITS}.items() if waits(key, *case)]
     assert waited == list(WAITS)
+
+
+def test_only_a_resignation_without_its_poll_waits_for_a_claim(pair, connect):
+    """The rival's claim waits for the standby. To a lone resignation, it may be its own win."""
+    db = connect()
+    rival = Background(call, connect("on"), f"fence_campaign('n', %(key)s, {A})", "rival")
+    wait_until(pair.waiters)
+    db.execute("SET fence.evict_after = 100; SET fence.commit_wait = 100")
+    try:
+        for poll in POLLS:
+            answer, = db.execute(RESIGNING_POLL.format(poll=poll),
+                                 {"key": "rival", "writer": owner(2)}).fetchone()
+            assert answer["owned"] is False
+        if db.info.dbname == "extension":
+            assert Background(call, db, resign(B), "rival").get() == "55P03"
+    finally:
+        pair.end_wait()
+    assert rival.get()["owned"]
 
 
 def test_a_skip_costs_one_transaction_id_and_little_wal_and_is_not_decoded(connect, edition_name):
