@@ -97,9 +97,11 @@ CREATE FUNCTION fence_internal.protection_faults()
 RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE sql AS $$
   WITH protected AS (
     SELECT p.*, c.oid IS NULL AS is_gone,
+      -- The schema is found first, because thousands of tenants may have a table of that name.
       (SELECT other.oid FROM fence_internal.name_parts(p.name) AS parts
         JOIN pg_class AS other ON other.relname = parts[2] AND other.relkind IN ('r', 'p')
-        JOIN pg_namespace AS n ON (n.oid, n.nspname) = (other.relnamespace, parts[1])) AS namesake,
+          AND other.relnamespace
+            = (SELECT n.oid FROM pg_namespace AS n WHERE n.nspname = parts[1])) AS namesake,
       -- Dropping a key column takes the triggers along, which otherwise follow it through a rename.
       (SELECT string_agg(quote_ident(k.name), ', ')
         FROM unnest(p.key_columns) AS k(name)

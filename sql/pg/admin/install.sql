@@ -1,7 +1,7 @@
 -- A schema-only copy has the triggers of protected tables, but not the registry's rows. fence_protect
 -- leaves each table's settings in the arguments of its triggers for this purpose.
 CREATE FUNCTION fence.fence_install() RETURNS integer
-LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off
 BEGIN ATOMIC
   WITH registered AS (INSERT INTO fence_internal.protected
   SELECT g.tgrelid, d.namespace, d.key_columns, d.key, d.by, d.subscriber, fence_internal.name_to_store(g.tgrelid),
@@ -31,7 +31,7 @@ CREATE FUNCTION fence_internal.erase_state() RETURNS void LANGUAGE c AS 'MODULE_
 COMMENT ON FUNCTION fence_internal.erase_state() IS 'Does all of fence_test_reset but the completion of a schema-only copy';
 
 CREATE FUNCTION fence.fence_test_reset() RETURNS void
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 BEGIN
   PERFORM fence_internal.erase_state();
   PERFORM fence.fence_install();

@@ -152,7 +152,7 @@ COMMENT ON FUNCTION fence_internal.public_privileges() IS 'Returns the internal 
 -- With the rights of the owner, as fence_verify; it takes no argument and writes nothing.
 CREATE FUNCTION fence.fence_doctor()
 RETURNS TABLE(severity text, object text, problem text, repair text) STABLE
-LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off
 BEGIN ATOMIC
   WITH own AS MATERIALIZED (SELECT * FROM fence_internal.own_table_faults())
   SELECT f.severity, f.object, f.problem, f.repair

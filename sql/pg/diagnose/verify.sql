@@ -229,7 +229,7 @@ COMMENT ON FUNCTION fence_internal.verify(text, text) IS 'Returns all fence_veri
 -- call it, as with the calls in C. It takes two texts and writes nothing.
 CREATE FUNCTION fence.fence_verify(namespace text DEFAULT NULL, key text DEFAULT NULL)
 RETURNS TABLE(severity text, object text, problem text, namespace text, key text, idx bigint) STABLE
-LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off
 BEGIN ATOMIC
   SELECT * FROM fence_internal.verify($1, $2);
 END;

@@ -118,7 +118,7 @@ COMMENT ON FUNCTION fence_internal.check_protection(oid) IS
 'Refuses a statement that leaves a table less protected than fence_protect made it';
 
 CREATE FUNCTION fence_internal.guard_ddl() RETURNS event_trigger
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
   changed record;
   attached text;
@@ -169,7 +169,7 @@ COMMENT ON FUNCTION fence_internal.guard_ddl() IS
 -- DETACH PARTITION ... CONCURRENTLY commits half-way, and what comes then is too late. Before it,
 -- only the name of the table is known: where the statement says no schema, in any.
 CREATE FUNCTION fence_internal.guard_detach() RETURNS event_trigger
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
   name text[];
 BEGIN
@@ -192,7 +192,7 @@ COMMENT ON FUNCTION fence_internal.guard_detach() IS 'Event trigger function of 
 -- What is dropped is gone: a table is recognized by the trigger that went along with it. Of a
 -- partitioned one each column and trigger goes once a partition; it is looked at once.
 CREATE FUNCTION fence_internal.guard_drop() RETURNS event_trigger
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
   dropped record;
   touched oid[] := '{}';
@@ -219,7 +219,7 @@ COMMENT ON FUNCTION fence_internal.guard_drop() IS 'Event trigger function of fe
 
 -- 1: the table becomes unlogged, or logged; 4: a column is computed anew.
 CREATE FUNCTION fence_internal.guard_rewrite() RETURNS event_trigger
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
   rewritten oid := pg_event_trigger_table_rewrite_oid();  -- plpgsql_check would call it to plan the query
 BEGIN
@@ -233,7 +233,7 @@ COMMENT ON FUNCTION fence_internal.guard_rewrite() IS
 'Event trigger function of fence_guard_ddl that runs before a table is rewritten';
 
 CREATE FUNCTION fence.fence_guard_ddl(enabled boolean) RETURNS void
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
   guard record;
 BEGIN

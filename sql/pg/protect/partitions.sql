@@ -16,7 +16,7 @@ COMMENT ON FUNCTION fence_internal.complete_triggers(oid, boolean) IS
 -- With the rights of Fence's owner: who makes a partition may not read the registry. Only at what
 -- makes a partition: a restore makes the triggers of the others itself, after the tables.
 CREATE FUNCTION fence_internal.guard_partitions() RETURNS event_trigger
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
   made record;
 BEGIN

@@ -13,7 +13,7 @@ COMMENT ON FUNCTION fence_internal.is_fired(oid) IS
 'Returns whether a trigger on one of Fence''s tables fires as it would on any other table';
 
 CREATE FUNCTION fence_internal.guard_triggers() RETURNS event_trigger
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
   actor name := CASE current_setting('role') WHEN 'none' THEN session_user ELSE current_setting('role') END;
   made record;
