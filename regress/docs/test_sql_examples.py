@@ -11,10 +11,12 @@ import re
 import subprocess
 from contextlib import closing
 
+import psycopg
 import pytest
 import transcript
 from docs.examples_database import connect, run
 from manual import ENGINES, FOLDER, statements
+from places import NOT_ON_SQLITE
 from program import LONGEST
 
 
@@ -88,3 +90,34 @@ def test_cancelling_spares_a_run_that_has_finished(engine, request, tmp_path):
                 assert run(db, "SELECT state FROM run WHERE id = 'r-17'") == [["done"]]
                 return
     pytest.fail("the guide cancels no run")
+
+
+@NOT_ON_SQLITE
+def test_each_tenant_has_its_own_keys_and_a_copied_table_needs_protection(place, database):
+    def position(words):
+        return next(number for number, sql in enumerate(guide) if words in sql)
+
+    page = transcript.TOP / "docs/guide/protect.md"
+    guide = [sql for _, sql, _ in statements(page, "PostgreSQL")]
+    lock, insert = guide[position("fence_lock")], guide[position("INSERT INTO orders")]
+    owner, after_copy = database.connection, position("LIKE") + 1
+    for sql in guide[position("CREATE SCHEMA"):after_copy]:
+        owner.execute(sql)
+    with owner.transaction(force_rollback=True):
+        assert run(owner, insert) == []
+    owner.execute(guide[after_copy])
+    owner.execute("""GRANT USAGE ON SCHEMA acme, globex TO PUBLIC;
+                     GRANT ALL ON acme.orders, globex.orders TO PUBLIC""")
+
+    with psycopg.connect(place[1], options="-c search_path=acme") as acme, \
+            psycopg.connect(place[1], options="-c search_path=globex") as globex:
+        for wrong in "'acme', 7", "'orders', fence.fence_key('globex', 7)":
+            globex.execute(f"SELECT fence.fence_lock({wrong})")
+            assert run(globex, insert)[0][0] == "ERROR ZF005"
+            globex.rollback()
+        acme.execute(lock)
+        globex.execute(lock)
+        assert acme.execute("UPDATE orders SET state = 'paid'").rowcount == 1
+        globex.execute(insert)
+    assert database.rows("TABLE acme.orders UNION ALL TABLE globex.orders") == [
+        (7, "paid"), (7, "new")]
