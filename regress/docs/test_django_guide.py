@@ -158,6 +158,33 @@ def test_the_unit_tests_pass_without_migrations(project):
         project, "from shop.tasks import report; report()", status=1)
 
 
+@pytest.mark.parametrize("again, status, outcome", [
+    ("reset_fence()", 1, "RuntimeError: An open transaction has taken a key"), ("pass", 0, "OK")],
+    ids=["also in setUp", "once"])
+def test_a_class_that_locks_in_its_test_data_resets_once(project, again, status, outcome):
+    follow_guide(project)
+    (project.folder / "shop/tests.py").write_text(f"""if True:
+        from django.db import connection
+        from django.test import TestCase
+        from .models import Report
+        from .testing import reset_fence
+
+        class Test(TestCase):
+            @classmethod
+            def setUpTestData(cls):
+                reset_fence()
+                connection.cursor().execute("SELECT fence.fence_lock('cron', 'report')")
+                Report.objects.create(orders=1)
+
+            def setUp(self):
+                {again}
+
+            def test(self):
+                self.assertEqual(Report.objects.count(), 1)""")
+
+    assert outcome in project.run("django", "test", user=INSTALLER, status=status)
+
+
 def test_parallel_tests_need_the_reset(project):
     follow_guide(project)
     project.edit(r"fence\.fence_test_reset\(\)", "1")
