@@ -17,6 +17,7 @@ from pathlib import Path
 
 import pytest
 import transcript
+from databases import code_of
 from go_programs import application
 from java_programs import java_command, jdbc_url
 from node_modules import generate_prisma, newest_node
@@ -33,6 +34,7 @@ COMBINATIONS = [(framework, engine, route) for framework in ("django", "prisma",
 ON_THE_SQL_EDITION = pytest.mark.parametrize("engine", ["sql"], indirect=True)
 
 GUIDE = (transcript.TOP / "docs/guide/transaction-locks.md").read_text(encoding="utf-8")
+DRIVERS = (transcript.TOP / "docs/guide/drivers.md").read_text(encoding="utf-8")
 CLEARING_CALLS = dict(re.findall(r"^\| (\w+)[^|]* \|[^|]*\| `(.*)` \|$",
                                  GUIDE.partition("| ORM |")[2].partition("\n\n")[0], re.M))
 WITHOUT_A_CACHE = re.split(", | and ", re.search(r"^(.*) have no such cache", GUIDE, re.M)[1])
@@ -193,3 +195,38 @@ def test_rails_repeats_a_call_from_its_cache_unless_exec_query_sends_it(orm_prog
 
     methods = {"select_value": 1, "select_one": 1, "select_all": 1, "exec_query": 2}
     assert {method: epochs_taken_by(method) for method in methods} == methods
+
+
+@pytest.mark.long
+@pytest.mark.newest
+@NOT_ON_SQLITE
+def test_prisma_asserts_with_the_method_in_the_guide(place, database, cents, start, tmp_path):
+    database.rows("""SELECT fence.fence_protect('wallet', 'wallets', '["id"]')""")
+    works, fails = re.search(r"call `fence_assert` with `(\S+)`\.\*\* `(\S+)`", DRIVERS).groups()
+    node, _ = command_of("prisma", tmp_path)
+    program = start(node, shutil.copy(HERE / "assert_with_prisma.js", tmp_path),
+                    environment=variables_of(place[1]), takes_orders=True)
+
+    assert "column of type 'void'" in program.ask(fails)
+    assert program.ask(works) == "committed"
+    assert cents() == 1
+
+
+@pytest.mark.long
+@pytest.mark.newest
+@NOT_ON_SQLITE
+def test_sqlalchemy_protects_with_the_casts_in_the_guide(database, cents):
+    # Debian's SQLAlchemy, which also collects this file, has no dialect for psycopg 3.
+    from sqlalchemy import cast, create_engine, func, select
+    from sqlalchemy.dialects.postgresql import JSONB, REGCLASS
+    from sqlalchemy.exc import ProgrammingError
+
+    printed, = re.findall(r"`(func\.fence\.fence_protect.*)`", DRIVERS)
+    call = eval(printed, {"func": func, "cast": cast, "JSONB": JSONB, "REGCLASS": REGCLASS})
+    engine = create_engine("postgresql+psycopg://", creator=lambda: database.connection,
+                           isolation_level="AUTOCOMMIT")
+    with engine.connect() as db:
+        with pytest.raises(ProgrammingError, match=r"\(character varying, .* does not exist"):
+            db.execute(select(func.fence.fence_protect("wallet", "wallets", '["id"]')))
+        db.execute(select(call))
+        assert code_of(database, "UPDATE wallet SET cents = 1") == "ZF005"
