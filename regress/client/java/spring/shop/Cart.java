@@ -33,6 +33,9 @@ class Cart {
   @Lob String scan;
   @ManyToOne Item best;
 
+  @ManyToOne(cascade = CascadeType.REFRESH, fetch = FetchType.LAZY)
+  Coupon voucher;
+
   @ManyToMany
   @JoinTable(name = "cart_wishes")
   Set<Item> wishes;

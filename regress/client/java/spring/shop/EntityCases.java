@@ -139,6 +139,66 @@ final class EntityCases extends Cases {
   }
 
   @Case
+  void anUnchangedParentAddsUpItsChangedChildren() {
+    Consumer<Carts> controller =
+        carts -> {
+          Admin.SQL.update("UPDATE item SET price = 100");
+          var items = cart().items;
+          Admin.SQL.update("UPDATE item SET price = 500 WHERE id = 2");
+          carts.run(() -> cart().total = cart().price);
+          assertThat(total()).isEqualTo("600");
+          inTransaction(() -> items.remove(0));
+        };
+    assertThat(request(controller)).isEmpty();
+    assertThat(Admin.ask("SELECT id FROM item")).containsOnly("2");
+  }
+
+  @Case
+  void sumsAreUpdatedFromTheLeavesToTheRoot() {
+    request(
+        carts -> {
+          assertSum(carts, "UPDATE part SET price = 5 WHERE id = 5", 9);
+          assertSum(carts, "UPDATE part SET price = 5 WHERE id IN (1, 5)", 13);
+          assertSum(carts, "INSERT INTO part VALUES (7, 3, 5)", 8);
+          assertSum(carts, "UPDATE part SET whole_id = NULL WHERE id = 5", 4);
+          assertSum(carts, "UPDATE part SET price = 5, whole_id = 2 WHERE id = 5", 9);
+        });
+  }
+
+  /** Part 1 has the spare 2. The parts 2 to 5 each contain the next, which cascades back. */
+  private void assertSum(Carts carts, String change, int expected) {
+    entities.clear();
+    Admin.SQL.update(
+        """
+        DELETE FROM part;
+        INSERT INTO part VALUES (1, 1, NULL, 2), (2, 1, NULL, NULL), (3, 1, 2, NULL),
+          (4, 1, 3, NULL), (5, 1, 4, NULL)
+        """);
+    Part root = entities.find(Part.class, 1);
+    Admin.SQL.update(change);
+    carts.run(() -> assertThat(root.sum()).as(change).isEqualTo(expected));
+  }
+
+  @Case
+  void aChangedChildLoadsNothingElseAndLeavesOtherParentsAlone() {
+    Consumer<Carts> controller =
+        carts -> {
+          Admin.SQL.update("UPDATE cart SET voucher_id = 1; INSERT INTO cart VALUES (2, 0)");
+          Item item = cart().items.get(1);
+          Cart other = entities.find(Cart.class, 2);
+          other.price = -1;
+          // If the first call loaded the voucher, its version would prevent the second refresh.
+          for (int i = 0; i < 2; i++) {
+            Admin.SQL.update("UPDATE item SET price = price + 10 WHERE id = 2");
+            carts.run(() -> item.price++);
+          }
+          assertThat(item.price).isEqualTo(23);
+          assertThat(other.price).isEqualTo(-1);
+        };
+    assertThat(request(controller)).isEmpty();
+  }
+
+  @Case
   void eachKindOfChangeIsRefreshed() {
     assertSees("UPDATE cart SET status = 'paid'", cart -> cart.status, "paid");
     assertSees("UPDATE cart SET city = 'Rome'", cart -> cart.address.city, "Rome");

@@ -20,11 +20,13 @@ final class V1__Install extends BaseJavaMigration {
       statement.execute("CREATE TABLE invoice (name text PRIMARY KEY)");
       statement.execute(
           """
-          CREATE TABLE cart (id int, total int, city text, best_id int, status text, scan oid);
+          CREATE TABLE cart (
+            id int, total int, city text, best_id int, status text, scan oid, voucher_id int);
           CREATE TABLE cart_notes (cart_id int, notes_key text, notes text);
           CREATE TABLE cart_wishes (cart_id int, wishes_id int);
           CREATE TABLE item (id int, cart_id int, price int DEFAULT 1, city text DEFAULT 'Oslo');
           CREATE TABLE item_stops (item_id int, city text);
+          CREATE TABLE part (id int, price int, whole_id int, spare_id int);
           CREATE TABLE coupon (id int, version int, uses int, cart_id int)
           """);
       statement.execute(

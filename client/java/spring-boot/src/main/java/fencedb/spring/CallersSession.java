@@ -7,6 +7,7 @@ import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Predicate;
 import java.util.stream.Stream;
 import org.hibernate.CacheMode;
 import org.hibernate.Hibernate;
@@ -126,6 +127,14 @@ final class CallersSession {
       replaced.remember(each.one.entity, each.one.entry.getPersister(), each.values, each.isSame);
     }
     replaced.checkAtEachFlush();
+    new DerivedValues(session, entities(compared, each -> true))
+        .update(
+            entities(compared, each -> each.one.cascades()),
+            entities(compared, each -> !each.isSame));
+  }
+
+  private static List<Object> entities(List<Compared> compared, Predicate<Compared> isChosen) {
+    return compared.stream().filter(isChosen).map(each -> each.one.entity).toList();
   }
 
   /** Hibernate 6 would cascade the refresh, and so detach the collections of other entities. */
