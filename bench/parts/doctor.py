@@ -27,7 +27,7 @@ def with_tables(kind: type[Stage], server: Server, tables: int) -> Stage:
 
 
 def measure(stage: Any) -> dict[str, float]:
-    # The other parts turn JIT compilation off, but it is what made the doctor slow.
+    # The other parts turn JIT compilation off, but it is on by default and can slow the doctor.
     stage.sql("SET jit = on")
     before = cpu_ns(stage.session.info.backend_pid)
     stage.sql("SELECT count(*) FROM fence.fence_doctor()")
