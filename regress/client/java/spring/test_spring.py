@@ -38,6 +38,8 @@ RULES = {
     "progress": ("HookedTransaction", "!control.equals(Control.FETCH)", "false", "lockAtMostFor"),
     "time zone": ("TickExpression", "LocalDate.now(ZoneId.of(zone))", "LocalDate.now()", "todayIs"),
     "held by the caller": ("Skips", "busy.isHeldByCaller() ||", "", "CallerHoldsTheKey"),
+    "read-only copies": ("CallersSession", '!Version.getVersionString().startsWith("6.")', "false",
+                         "ACopyIsNever"),
     "derived values": ("DerivedValues", "this::runPostLoad", "one -> {}", "AnUnchangedParent"),
     "children first": ("DerivedValues", "Link::cascades", "link -> false", "FromTheLeaves"),
     "cascade back": ("DerivedValues", "Link::isInCollection", "link -> false", "FromTheLeaves"),

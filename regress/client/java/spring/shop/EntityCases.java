@@ -15,6 +15,7 @@ import java.util.stream.Stream;
 import org.springframework.dao.OptimisticLockingFailureException;
 import shop.Cart.Coupon;
 import shop.Cart.Item;
+import shop.Shelf.Box;
 
 /** Entities that were loaded before the key was taken. */
 final class EntityCases extends Cases {
@@ -223,6 +224,78 @@ final class EntityCases extends Cases {
   }
 
   @Case
+  void arraysAreCurrentAndCanBeWritten() {
+    assertArrays("UPDATE shelf SET visits = 0", "1 a Bern 1");
+    assertArrays("UPDATE shelf SET visits = 5", "1 a Bern 1");
+    assertArrays("UPDATE shelf_sizes SET sizes = 5", "5 a Bern 1");
+    assertArrays("UPDATE shelf_labels SET labels = 'b'", "1 b Bern 1");
+    assertArrays("UPDATE shelf_stops SET city = 'Rome'", "1 a Rome 1");
+    assertArrays("UPDATE box SET weight = 5", "1 a Bern 5");
+    assertArrays("UPDATE box SET boxes_order = 1 - boxes_order", "1 a Bern 2");
+  }
+
+  private Shelf newShelf() {
+    Admin.SQL.update(
+        """
+        DELETE FROM shelf; INSERT INTO shelf VALUES (1, 0);
+        DELETE FROM shelf_sizes; INSERT INTO shelf_sizes VALUES (1, 0, 1);
+        DELETE FROM shelf_labels; INSERT INTO shelf_labels VALUES (1, 0, 'a');
+        DELETE FROM shelf_stops; INSERT INTO shelf_stops VALUES (1, 0, 'Bern');
+        DELETE FROM box; INSERT INTO box VALUES (1, 1, 0, 1), (2, 1, 1, 2)
+        """);
+    return entities.find(Shelf.class, 1);
+  }
+
+  private static String firstElements(Shelf shelf) {
+    return "%s %s %s %s"
+        .formatted(shelf.sizes[0], shelf.labels[0], shelf.stops[0].city, shelf.boxes[0].weight);
+  }
+
+  private void assertArrays(String change, String expected) {
+    Consumer<Carts> controller =
+        carts -> {
+          Shelf shelf = newShelf();
+          Admin.SQL.update(change);
+          carts.run(() -> assertThat(firstElements(shelf)).as(change).isEqualTo(expected));
+          carts.run(
+              () -> {
+                shelf.sizes[0] = 9;
+                shelf.labels[0] = "z";
+                shelf.stops[0].city = "Graz";
+                shelf.boxes[0].weight = 9;
+              });
+          entities.clear();
+          assertThat(firstElements(entities.find(Shelf.class, 1)))
+              .as(change)
+              .isEqualTo("9 z Graz 9");
+        };
+    assertThat(request(controller)).as(change).isEmpty();
+  }
+
+  @Case
+  void aCopyIsNeverStored() {
+    Admin.SQL.update("DELETE FROM box; INSERT INTO box VALUES (1, NULL, NULL, 1)");
+    Consumer<Carts> controller =
+        carts -> {
+          Box original = entities.find(Box.class, 1);
+          // The copy shares the caller's connection, so it takes part in this transaction.
+          Box.onLoad =
+              box -> {
+                if (!box.equals(original)) {
+                  inTransaction(() -> box.weight++);
+                }
+              };
+          try {
+            carts.run(() -> {});
+          } finally {
+            Box.onLoad = box -> {};
+          }
+        };
+    assertThat(request(controller)).isEmpty();
+    assertThat(Admin.ask("SELECT weight FROM box")).containsExactly("1");
+  }
+
+  @Case
   void aChangeToAReplacedCollectionFails() {
     assertChangeFails("Cart.items", cart -> cart.items, items -> items.add(new Item()));
   }
@@ -286,6 +359,8 @@ final class EntityCases extends Cases {
     assertWarns("unsaved", () -> cart().items.add(item), () -> item.id = 3);
     assertThat(Admin.ask("SELECT id FROM item")).containsOnly("1", "2", "3");
     assertWarns("unsaved", () -> cart().best = new Item(), () -> cart().best = null);
+    assertWarns("unsaved", () -> newShelf().sizes[0] = 9, () -> {});
+    assertThat(Admin.ask("SELECT sizes FROM shelf_sizes")).containsExactly("9");
   }
 
   @Case

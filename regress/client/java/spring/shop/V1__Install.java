@@ -27,6 +27,11 @@ final class V1__Install extends BaseJavaMigration {
           CREATE TABLE item (id int, cart_id int, price int DEFAULT 1, city text DEFAULT 'Oslo');
           CREATE TABLE item_stops (item_id int, city text);
           CREATE TABLE part (id int, price int, whole_id int, spare_id int);
+          CREATE TABLE shelf (id int, visits int);
+          CREATE TABLE shelf_sizes (shelf_id int, sizes_order int, sizes int);
+          CREATE TABLE shelf_labels (shelf_id int, labels_order int, labels text);
+          CREATE TABLE shelf_stops (shelf_id int, stops_order int, city text);
+          CREATE TABLE box (id int, shelf_id int, boxes_order int, weight int);
           CREATE TABLE coupon (id int, version int, uses int, cart_id int)
           """);
       statement.execute(

@@ -10,8 +10,10 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Predicate;
 import java.util.stream.Stream;
 import org.hibernate.CacheMode;
+import org.hibernate.FlushMode;
 import org.hibernate.Hibernate;
 import org.hibernate.HibernateException;
+import org.hibernate.Version;
 import org.hibernate.collection.spi.PersistentCollection;
 import org.hibernate.engine.spi.CascadingActions;
 import org.hibernate.engine.spi.EntityEntry;
@@ -91,7 +93,10 @@ final class CallersSession {
     try (var copies =
         (SessionImplementor) session.sessionWithOptions().connection().openSession()) {
       copies.setCacheMode(CacheMode.IGNORE);
-      copies.setDefaultReadOnly(true);
+      // A copy must never be stored. Hibernate 7 flushes it with the caller's session in any flush
+      // mode, and Hibernate 6 cannot load an array of elements into a read-only entity.
+      copies.setHibernateFlushMode(FlushMode.MANUAL);
+      copies.setDefaultReadOnly(!Version.getVersionString().startsWith("6."));
       for (Loaded one : stale) {
         EntityPersister persister = one.entry.getPersister();
         Object copy = copies.immediateLoad(persister.getEntityName(), one.entry.getId());
