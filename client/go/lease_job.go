@@ -37,6 +37,9 @@ func WithOnOvertaken(overtaken func(stored int64)) Option {
 // the owner then stay alive until a lease after the transaction has ended, because database/sql
 // rolls back a transaction whose context ends.
 //
+// After a lost connection, Once repeats the mark for 0.4 leases, but for 5 to 30 s, unless ctx ends
+// or the key is lost.
+//
 // The error is ErrRefused if the key was lost before the tick was marked, and ErrUnknownOutcome if
 // the marking got no reply. The others are those of Session.Acquire, of work and of ctx.
 func (s *Session) Once(ctx context.Context, namespace, key string, tick int64, work Work,
@@ -109,12 +112,10 @@ func (o *Owner) conclude(ctx context.Context) error {
 	if stopped != nil && !explicit { // work may have stopped halfway
 		return stopped
 	}
-	ctx = detached{ctx}
 	var first error
 	for _, tx := range open {
-		done, err := bounded(ctx, s, s.deadline, nil, func(ctx context.Context) (bool, error) {
-			return o.job.calls.finish(ctx, o, tx, steps)
-		})
+		done, err := bounded(detached{ctx}, s, s.deadline, nil,
+			func(ctx context.Context) (bool, error) { return o.job.calls.finish(ctx, o, tx, steps) })
 		if done && err == nil {
 			o.outlast(tx)
 			return nil
@@ -128,18 +129,36 @@ func (o *Owner) conclude(ctx context.Context) error {
 	}
 	o.stopWork(nil)
 	o.asserted.Store(nil)
-	done, err := repeated(ctx, s, s.deadline, nil, func(ctx context.Context) (bool, error) {
-		s.letRenewalFirst()
-		return committed(ctx, s, s.db, func(on querier) (bool, error) {
-			return o.job.calls.finish(ctx, o, on, steps)
-		})
-	})
+	done, err := o.markOnPool(ctx, steps)
 	if errors.Is(err, ErrConnectionLost) {
 		return failure(ErrUnknownOutcome, "cannot confirm that %v is done: %v", o.name, err)
 	} else if done && err == nil {
 		return nil
 	}
 	return o.notDone(explicit, err, first, stopped)
+}
+
+// markOnPool sends the mark even if ctx has ended. Without its mark the job would run again, so
+// after a lost connection it is repeated for one call deadline, while ctx and the ownership last.
+func (o *Owner) markOnPool(ctx context.Context, steps string) (bool, error) {
+	s := o.name.session
+	mark := func(ctx context.Context) (bool, error) {
+		s.letRenewalFirst()
+		return committed(ctx, s, s.db, func(on querier) (bool, error) {
+			return o.job.calls.finish(ctx, o, on, steps)
+		})
+	}
+	limited, cancel := context.WithTimeout(ctx, s.deadline)
+	defer cancel()
+	done, err := repeated(detached{ctx}, s, s.deadline, nil, mark)
+	for (isBroken(err) || isReadOnly(err)) && o.Sleep(limited, renewalPause(s.lease)) == nil {
+		last := err
+		done, err = repeated(limited, s, s.deadline, o.ctx.Done(), mark)
+		if isReadOnly(err) || err != nil && limited.Err() != nil {
+			err = last // The new error would hide that the job may be marked.
+		}
+	}
+	return done, err
 }
 
 // notDone returns the first of these errors, or else says why the database has declined the mark.

@@ -144,8 +144,8 @@ export interface HoldOptions<D = number> {
    */
   maxHold?: D;
   /**
-   * Ends the wait for the key, so that the call rejects with the signal's reason. It has no effect
-   * once the key is acquired.
+   * Ends the wait for the key, so that the call rejects with the signal's reason. Once the key is
+   * acquired, its only effect is that a job no longer repeats its mark after a lost connection.
    */
   signal?: AbortSignal;
 }

@@ -1,8 +1,10 @@
 """`fence run` when the database is down, or refuses the login."""
 import json
+from pathlib import Path
 
 import pytest
 from client.command import FENCE, LOOP, await_waiters, fence_run, started, status_of
+from client.scenes.scene_stage import holds_for
 from pgserver import Server
 from places import ON_SQLITE
 from pooler import Pooler
@@ -20,6 +22,22 @@ def test_a_wait_covers_a_database_that_starts_late(start):
         waiter.wait_until_it_says("Is the server running")
         server.start()
         assert status_of(waiter) == 0 and waiter.said().endswith("\nran\n")
+
+
+def test_a_job_that_ends_during_a_restart_runs_once(start, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with Server() as server:
+        line = f"run -d {server.url()} n k --lease 60s --tick 1 --skip-status 0 --"
+        job = start(FENCE, *line.split(), "sh", "-c",
+                    "echo began; until [ -e go ]; do sleep 0.05; done; echo ended")
+        job.wait_until_it_says("began")
+        server.stop()
+        Path("go").touch()
+        job.wait_until_it_says("ended")
+        holds_for(3, lambda: job.process.poll() is None)
+        server.start()
+
+        assert status_of(job) == 0 and fence_run(f"{line} echo again") == ""
 
 
 def test_a_wrong_login_ends_a_wait_at_once():

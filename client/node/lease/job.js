@@ -44,10 +44,11 @@ class Job {
    * @param {import('./states').Lease} lease @param {bigint | null} tick
    * @param {import('../index').OnceOptions} options
    */
-  constructor(lease, tick, { minInterval, onOvertaken }) {
+  constructor(lease, tick, { minInterval, onOvertaken, signal }) {
     this.lease = lease;
     this.tick = tick;
     this.minInterval = minInterval === undefined ? null : Math.ceil(minInterval);
+    this.signal = signal;
     this.#onOvertaken = onOvertaken;
   }
 

@@ -7,7 +7,7 @@ const { isBreak } = require('../connection/transient_errors');
 const { ConnectionLost, SetupError, driverError, hide, refusalIn } = require('../errors');
 const { noteReleaseInside } = require('../lease/release_queue');
 const { assertKey } = require('./job_steps');
-/** @import { Query } from '../connection/statements' */
+/** @import { Query, Sql } from '../connection/statements' */
 /** @import { Lease } from '../lease/states' */
 /** @import { JobSteps } from './job_steps' */
 
@@ -138,7 +138,8 @@ class ApplicationTransactions {
 
   /**
    * @param {{lease: Lease, steps?: JobSteps, own: Iterable<{xid: unknown}>,
-   *   hooked: Iterable<{xid: unknown}>}} owner with its other open transactions
+   *   hooked: Iterable<{xid: unknown}>, askAtEnd: (sql: Sql, values: unknown[]) => Promise<any>}}
+   *   owner with its other open transactions
    */
   constructor(owner) { this.#owner = owner; }
 
@@ -202,11 +203,11 @@ class ApplicationTransactions {
 
   /** Gives the transactions that are still open, except those that a hook follows. */
   async stillOpen() {
-    const { lease } = this.#owner, { session } = lease, open = [];
+    const owner = this.#owner, { lease } = owner, open = [];
     for (const { query, xid } of this.#asserted) {
       if (xid && this.#seenByHook.has(query)) continue;
       // SQLite refuses an assertion outside a transaction.
-      const isOpen = xid ? (await session.call(SQL.status, [xid])).rows[0][0] === 'in progress'
+      const isOpen = xid ? (await owner.askAtEnd(SQL.status, [xid])).rows[0][0] === 'in progress'
         : !lease.loss && await (async () => query(...portable(lease, 'fence_assert')))()
           .catch(() => false);
       if (isOpen) open.push({ query, xid });

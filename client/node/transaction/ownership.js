@@ -1,15 +1,15 @@
 'use strict';
 // The calls and transactions of one key's owner. It runs them in order, and at the end of the work
 // decides in which transaction the job is marked and the key is released.
-const { unlessAborted } = require('../clock');
+const { now, unlessAborted } = require('../clock');
 const { Queue } = require('../connection/queue');
 const { SQL, asQuery } = require('../connection/statements');
 const { isBreak } = require('../connection/transient_errors');
-const { ConnectionLost, FenceError, Refused, driverError, hide, inDoubt, refusalIn } =
+const { ConnectionLost, FenceError, Refused, Unconfirmed, driverError, hide, inDoubt, refusalIn } =
   require('../errors');
 const { noteReleaseInside, releasedInside } = require('../lease/release_queue');
 const { inside, refuseNesting, scopes } = require('../lease/scope');
-const { RELEASE_DEADLINE } = require('../timing');
+const { RELEASE_DEADLINE, renewalPause } = require('../timing');
 const { JobSteps } = require('./job_steps');
 const { WHY_NOT, logDone, mark, notDone, verdictOf } = require('./job_verdict');
 const { ApplicationTransactions } = require('./of_application');
@@ -44,6 +44,8 @@ class Ownership {
   #pending = 0;
   #wasHooked = false;
   #isOutlasted = false;
+  /** It is set when a job's work returns. */
+  #repeatUntil = -Infinity;
   /** @type {Promise<any[] | undefined> | undefined} */
   #successor;
 
@@ -187,6 +189,8 @@ class Ownership {
    */
   async settle() {
     const { lease, steps, ofApplication } = this;
+    // Without its mark a job would run again, so it outlasts a short outage.
+    if (steps) this.#repeatUntil = now() + lease.session.deadline;
     const open = lease.loss ? [] : await ofApplication.stillOpen().catch((error) => {
       if (steps) throw error;
       return [];
@@ -202,13 +206,38 @@ class Ownership {
     return Boolean(last);
   }
 
+  /**
+   * Like the session's `call`, for the end of the work. After a lost connection, it repeats the
+   * statement until `#repeatUntil`, while the key is owned and the job is not cancelled.
+   * @param {Sql} sql @param {unknown[]} values
+   */
+  async askAtEnd(sql, values) {
+    const { lease, steps } = this, { session } = lease, left = () => this.#repeatUntil - now();
+    const givesUp = () =>
+      left() <= 0 || lease.loss || steps?.job.signal?.aborted || session.closing.aborted;
+    let failure, limits;
+    for (;;) {
+      try {
+        return await session.call(sql, values, limits);
+      } catch (/** @type {any} */ error) {
+        const isLost = error instanceof ConnectionLost && !(error instanceof Unconfirmed);
+        if (!isLost && error?.code !== '25006') throw error;
+        // The error of a read-only server must not hide that an earlier attempt is in doubt.
+        if (!(failure instanceof ConnectionLost)) failure = error;
+      }
+      if (!givesUp()) await lease.wait(renewalPause(session.lease));
+      if (givesUp()) throw failure;
+      limits = { deadline: Math.max(left(), 1) };
+    }
+  }
+
   /** Gives the open hooked transactions on which the job depends. */
   async #decidingTransactions() {
-    const { session } = this.lease, deciding = [];
+    const deciding = [];
     for (const one of [...this.hooked]) {
       // The question goes through the session, because other code may be using the hooked client.
       const decides = this.ofApplication.includes(one.xid)
-        || await one.decidesJob((sql, values) => session.call(sql, values));
+        || await one.decidesJob((sql, values) => this.askAtEnd(sql, values));
       if (decides) deciding.push(one);
     }
     return deciding;
@@ -221,7 +250,7 @@ class Ownership {
   async #markNow(steps, inside) {
     const { lease } = this, { needsFinish } = steps, verdict = verdictOf(steps);
     if (!needsFinish) lease.limits.guard();
-    const alone = asQuery((sql, values) => lease.session.call(sql, values).catch((error) => {
+    const alone = asQuery((sql, values) => this.askAtEnd(sql, values).catch((error) => {
       throw error instanceof ConnectionLost && !needsFinish ? inDoubt(error) : lease.note(error);
     }));
     if (!await mark(steps, verdict, inside ?? alone)) throw lease.loss ?? notDone(verdict.whyNot);

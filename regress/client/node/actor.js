@@ -149,7 +149,8 @@ async function job(id, key, tick, interval, wait, ...steps) {
     return verb === 'insert' ? insert(db, owner, tick) : execute(db, STATEMENTS[verb]);
   }
 
-  const given = { wait: limit(wait), minInterval: limit(interval),
+  cancels.set(id, new AbortController());
+  const given = { wait: limit(wait), minInterval: limit(interval), signal: cancels.get(id).signal,
     onOvertaken: (stored) => { answer = `overtaken:${stored}`; } };
   try {
     await session.once('scene', key, tick === '-' ? null : BigInt(tick), given, async (mine) => {
@@ -161,6 +162,7 @@ async function job(id, key, tick, interval, wait, ...steps) {
     });
     return answer;
   } finally {
+    cancels.delete(id);
     await rollBack();
     while (owner && steps.length > 0) await take(steps.shift()).catch(() => {});
     for (const db of [dbs.a, dbs.b]) await (file ? db?.close() : db?.end());

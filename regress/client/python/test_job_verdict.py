@@ -7,8 +7,11 @@ import psycopg
 import pytest
 from client.current_owner.stage import EXPECTED_IN_LOG
 from client.python.either import do, fencedb, in_loop, inside, terminate_others
+from client.python.handle_work import FOR_EVER
 from client.python.hooked import HOOKED, django_with, note_class
 from places import NOT_ON_SQLITE, ON_POSTGRESQL
+from program import Program, wait_until
+from scene import Background
 
 pytestmark = [pytest.mark.newest(also="oldest"), EXPECTED_IN_LOG]
 stays_due = functools.partial(pytest.raises, fencedb.FenceError)
@@ -145,3 +148,43 @@ def test_a_write_that_outlasts_the_job_counts_although_another_has_failed(pool, 
         assert not caplog.messages
     stage.done("a")
     assert [record.fence["event"] for record in caplog.records] == ["done-despite-failure"]
+
+
+@pytest.fixture(name="cut_off")
+def session_behind_proxy(place, proxied):
+    connect = functools.partial(psycopg.connect, place[1], port=proxied[1].rpartition("=")[2])
+    with fencedb.Session(connect, 60) as session:
+        yield session
+
+
+def admit_after_two_attempts(proxy: Program) -> None:
+    """Any call is sent twice, so only a third attempt is a repeat of the job's."""
+    wait_until(lambda: int(proxy.ask("barred")) > 2)
+    proxy.ask("admit")
+
+
+@ON_POSTGRESQL
+@pytest.mark.parametrize("asserts", [False, pytest.param(True, marks=pytest.mark.long)])
+def test_a_job_that_leaves_a_read_open_is_done_after_lost_connections(pool, stage, cut_off, proxied,
+                                                                      asserts):
+    with pool.connection() as hooked, psycopg.connect(pool.conninfo) as plain:
+        with cut_off.once("app", "a", 1) as owner:
+            write(pool, 1)
+            if asserts:
+                owner.assert_on(plain)
+            else:
+                hooked.execute("SELECT 1")
+            proxied[0].ask("bar SELECT")
+            admitting = Background(admit_after_two_attempts, proxied[0])
+        admitting.get()
+    stage.done("a")
+
+
+@pytest.mark.long
+@ON_POSTGRESQL
+def test_a_periodic_job_is_done_after_lost_connections(pool, stage, cut_off, proxied, database):
+    proxied[0].ask("bar fence_finish")
+    with cut_off.every("app", "a", FOR_EVER, lambda owner, _: write(pool, owner.epoch)):
+        admit_after_two_attempts(proxied[0])
+        wait_until(lambda: stage.is_done("a"))
+    assert database.rows("SELECT n FROM note") == [(1,)]

@@ -1,11 +1,34 @@
 """Scheduled jobs and leaders."""
+import contextlib
 import random
 import signal
 import time
 
 import pytest
-from client.scenes.scene_stage import ENGINES, EVERYWHERE, ON_POSTGRESQL, SHORT, minimal, plays
+from client.scenes import cast
+from client.scenes.scene_stage import (ENGINES, EVERYWHERE, ON_POSTGRESQL, SHORT, STEADY, Actor,
+                                       Order, Stage, holds_for, minimal, plays, stage_on)
+from databases import open_database
 from program import LONGEST, wait_until
+
+# The tick, the interval and the steps of jobs that end with a call on the client's own connection.
+ENDINGS = {
+    "empty": "7 - 0",
+    "own": "7 - 0 own[ insert:o ]",
+    "interval": "- 3600000 0 own[ insert:o ]",
+    "finished": "7 - 0 own[ finish:o insert:o ]",
+    "asserted": "7 - 0 begin:a assert:a insert:a commit:a",
+}
+
+
+def let_return(actor: Actor, job: Order) -> None:
+    """Unlike `Order.go`, it does not wait for the job's answer."""
+    assert actor.ask(f"go {job.id}") == "ok"
+
+
+def is_marked(stage: Stage) -> bool:
+    return bool(stage.one("SELECT count(*) FROM fenced_values"
+                          " WHERE key = 'k' AND name = 'fence.tick'"))
 
 
 @EVERYWHERE
@@ -54,6 +77,103 @@ def test_a_deposed_run_does_not_count(stage):
 
     assert [run.go(), a.ask("once k 1 5000")] == ["refused", "ran"]
     assert stage.notes() == ["1"]
+
+
+@ON_POSTGRESQL
+@minimal
+def test_a_job_that_returns_during_a_restart_runs_once(client, own, start, monkeypatch):
+    monkeypatch.setenv("BACKOFF_ATTEMPTS", "20")  # By default, C++ gives up after 2.5 to 3.8 s.
+    endings = {key: words for key, words in ENDINGS.items() if client != "cpp" or ":a" not in words}
+    with stage_on(own, client, start) as stage:
+        a = stage.actor()
+        jobs = {key: a.send(f"job {key} {words} pause").paused() for key, words in endings.items()}
+        failed = a.send("job k 7 - 0 own[ insert:o fail ] pause").paused()
+    own.stop()
+    for job in *jobs.values(), failed:
+        let_return(a, job)
+    holds_for(3, lambda: not any(job.reply() for job in jobs.values()))
+    own.start()
+
+    assert {key: job.answer() for key, job in jobs.items()} == dict.fromkeys(endings, "ran")
+    assert {a.ask(f"job {key} {words}") for key, words in endings.items()} == {"skipped"}
+    assert failed.answer() == "other"
+    with contextlib.closing(open_database(stage.place, administrator=True)) as stage.database:
+        assert len(stage.notes()) == len(endings) - 1 and not is_marked(stage)
+
+
+@plays("postgresql", "sql", long=True)
+@minimal
+def test_a_long_outage_ends_the_repeats_of_a_mark(client, own, start):
+    with stage_on(own, client, start) as stage:
+        a = stage.actor(lease=15000)
+        job = a.send("job k 7 - 0 own[ insert:o ] pause").paused()
+    own.stop()
+
+    # C++ can tell if it has never sent the mark.
+    assert job.go() in ["unknown_outcome", *["connection_lost"] * (client == "cpp")]
+
+
+@pytest.mark.parametrize("deposed", [False, True])
+@plays("postgresql", "sql", long=True)
+@minimal
+def test_a_mark_that_is_never_answered_has_an_unknown_outcome(stage, deposed):
+    """Renewals go on, so only the client's limit or the depose can end the repeats."""
+    port, order = stage.proxy()
+    a = stage.actor(lease=STEADY, port=port)
+    order("bar fence_finish")
+    job = a.send("job k 7 - 0 own[ insert:o ]")
+    wait_until(lambda: order("barred"))
+    if deposed:
+        stage.one("SELECT fence_depose('scene', 'k')")
+
+    assert job.answer() == "unknown_outcome" and not is_marked(stage)
+
+
+@plays("postgresql", "sql", long=True, without={"cpp", "java", *cast.WITHOUT_CANCEL})
+def test_a_cancellation_ends_the_repeats_of_a_mark(stage):
+    port, order = stage.proxy()
+    a = stage.actor(port=port)
+    order("bar fence_finish")
+    job = a.send("job k 7 - 0 own[ insert:o ]")
+    wait_until(lambda: order("barred"))
+    a.ask(f"cancel {job.id}")
+    before = order("barred")
+
+    assert job.answer() == ("cancelled" if stage.client == "python_async" else "unknown_outcome")
+    assert order("barred") - before < 10, "it went on for the whole call deadline"
+
+
+@plays("postgresql", "sql", long=True, without={"java"})
+@minimal
+def test_sigterm_ends_the_repeats_of_a_mark(stage):
+    """Java's actor closes its session in a shutdown hook, which gives a job one lease to end."""
+    port, order = stage.proxy()
+    a = stage.actor(port=port)
+    order("bar fence_finish")
+    job = a.send("job k 7 - 0 own[ insert:o ]")
+    wait_until(lambda: order("barred"))
+    a.program.process.send_signal(signal.SIGTERM)
+
+    assert a.program.process.wait(LONGEST) in (-signal.SIGTERM, 128 + signal.SIGTERM)
+    assert not job.reply()
+
+
+@plays("postgresql", "sql", long=True)
+@minimal
+def test_a_failover_refuses_a_repeated_mark(stage_with_standby, monkeypatch):
+    monkeypatch.setenv("BACKOFF_ATTEMPTS", "20")
+    stage = stage_with_standby
+    a = stage.actor()
+    job = a.send("job k 7 - 0 own[ insert:o ] pause").paused()
+    stage.stop_primary("fast")
+    let_return(a, job)
+    stage.lead_to(stage.standby)
+    holds_for(2, lambda: not job.reply())
+    stage.promote()
+
+    # A renewal may meet ZF007 first, and end the repeats.
+    assert job.answer() in ("refused", "unknown_outcome"), job.reply()
+    assert stage.notes() == ["7"] and not is_marked(stage)
 
 
 @plays(*ENGINES, long=True)

@@ -10,6 +10,7 @@ from __future__ import annotations
 from contextlib import suppress
 from functools import partial
 
+from .._clock import now
 from .._connection import statements as sql
 from .._connection.postgresql import BROKEN, IDLE
 from .._connection.transient_errors import is_disconnect
@@ -65,7 +66,7 @@ def may_still_commit(ownership: Ownership, error: BaseException | None) -> bool:
 
 
 async def status(ownership: Ownership, joined: Joined) -> str:
-    return str((await ownership.session.pool.ask(sql.STATUS, joined.xid))[0])
+    return str((await ownership.ask_at_end(sql.STATUS, joined.xid))[0])
 
 
 async def was_aborted(ownership: Ownership) -> bool:
@@ -94,6 +95,8 @@ async def outlasting_transaction(ownership: Ownership) -> HookedTransaction | Jo
 async def end_normally(ownership: Ownership) -> None:
     if ownership.connection and not ownership.job:
         return
+    if ownership.job:  # Without its mark the job would run again, so it outlasts a short outage.
+        ownership.repeat_until = now() + ownership.session.pool.deadline
     if transaction := await outlasting_transaction(ownership):
         ownership.require_key()
     if job := ownership.job:
@@ -110,7 +113,7 @@ async def mark_now(ownership: Ownership, job: JobSteps, inside: Joined | None) -
     if not job.has_called_finish:  # After `finish`, the job may be done although the key is lost.
         ownership.require_key()
     lease = ownership.lease
-    run: sql.Run = ownership.session.pool.ask
+    run: sql.Run = ownership.ask_at_end
     if inside:
         run = partial(run_in, ownership, inside)
     try:

@@ -284,7 +284,7 @@ class HookedTransaction(FencedTransaction):
             if job.has_committed_write:
                 self._note_failure(job)
                 return False
-        return await self._may_have_written(self.ownership.session.pool.ask) or self.is_ending()
+        return await self._may_have_written(self.ownership.ask_at_end) or self.is_ending()
 
     def take_mark(self, job: JobSteps) -> bool:
         """Makes its COMMIT mark the job as done. Returns False if the job cannot end that way."""

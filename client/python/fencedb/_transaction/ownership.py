@@ -7,6 +7,7 @@ from functools import partial
 from typing import Any, Sequence
 
 from .._arguments import Duration, timeout_seconds
+from .._clock import now
 from .._connection import statements as sql
 from .._connection.connection import ENDED, Connection, first
 from .._connection.pool import twice
@@ -17,6 +18,7 @@ from .._lease.own_traces import outlasted
 from .._lease.release_queue import Message
 from .._lease.states import State
 from .._runtime import Wait
+from .._timing import renewal_pause
 from .application_drivers import Joined
 from .ended_early import was_closed
 from .job_steps import JobSteps
@@ -38,6 +40,7 @@ class Ownership(Candidate):
     has_asked_for_successor = False
     turns: Any = None  # In a fleet, this is its ConnectionLimit.
     cancel: Message | None = None  # It cancels the owner's last transaction, if that `may_cancel`.
+    repeat_until = -math.inf  # It is set when a job's work returns.
     _was_hooked = False
 
     def __init__(self, *arguments: Any) -> None:
@@ -118,6 +121,24 @@ class Ownership(Candidate):
 
     async def ask(self, query: sql.Sql, *values: object) -> Any:
         return first(await self.call(query, *values))
+
+    async def ask_at_end(self, query: sql.Sql, *values: object) -> Any:
+        """Like the pool's `ask`, for the end of the work. After a lost connection, it repeats the
+        statement until `repeat_until`, while the key is owned."""
+        session, lease = self.session, self.lease
+
+        def give_up() -> bool:
+            return now() >= self.repeat_until or bool(lease.loss())
+        call = partial(session.pool.call, query, values)
+        attempt = twice(call)
+        while True:
+            try:
+                return first(await attempt)
+            except ConnectionLost:
+                await lease.wait(session.runtime, renewal_pause(session.seconds), give_up)
+                if give_up():
+                    raise
+            attempt = call(give_up)
 
     async def check(self) -> None:
         await self.call(sql.CHECK, *self.lease.me)

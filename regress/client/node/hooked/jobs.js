@@ -237,3 +237,30 @@ test('a failure costs no further round trip once a write has committed', async (
   });
   assert.deepEqual(trips, [2, 2]);
 });
+
+test('a job that leaves a read open is done after lost connections', async (t) => {
+  const { connect, order } = await proxy(t), key = newKey(), client = await hookedClient(t);
+  await client.query('BEGIN');
+  const job = session(t, { lease: 60_000 }, connect).once('app', key, 1, async () => {
+    await hookedPool(t).query(insert(1));
+    await client.query('SELECT 1');
+    await order('bar SELECT');
+  });
+  await Promise.race([job, until(async () => await order('barred') > 2)]);
+  await order('admit');
+  await job;
+  await client.query('ROLLBACK');
+  assert.deepEqual(await tick(key), ['1']);
+  await stored(1);
+});
+
+test('a periodic job is done after lost connections', async (t) => {
+  const { connect, order } = await proxy(t), key = newKey(), pool = hookedPool(t);
+  await order('bar fence_finish');
+  session(t, { lease: 60_000 }, connect)
+    .every('app', key, '100000d', (owner) => pool.query(insert(owner.epoch)));
+  await until(async () => await order('barred') > 2);
+  await order('admit');
+  await until(async () => (await tick(key)).length > 0);
+  await stored(1);
+});
