@@ -188,3 +188,17 @@ def test_a_periodic_job_is_done_after_lost_connections(pool, stage, cut_off, pro
         admit_after_two_attempts(proxied[0])
         wait_until(lambda: stage.is_done("a"))
     assert database.rows("SELECT n FROM note") == [(1,)]
+
+
+@pytest.mark.long
+@ON_POSTGRESQL
+def test_closing_the_session_ends_the_repeats_of_a_mark(cut_off, proxied):
+    def close_during_repeats() -> None:
+        wait_until(lambda: int(proxied[0].ask("barred")) > 2)
+        cut_off.close()
+
+    proxied[0].ask("bar fence_finish")
+    with pytest.raises(fencedb.UnknownOutcome), cut_off.once("app", "a", 1):
+        closing = Background(close_during_repeats)
+    closing.get()
+    assert int(proxied[0].ask("barred")) < 20, "it went on for the whole call deadline"
