@@ -172,6 +172,8 @@ void ProcessGroup::cancel_on_signal(const Cancellation& cancellation) {
   }
 }
 
+bool ProcessGroup::has_ending_signal() { return last_ending != 0; }
+
 void ProcessGroup::end_by_signal() {
   if (const int number = last_ending; number != 0) {
     std::signal(number, SIG_DFL);

@@ -53,6 +53,8 @@ class ProcessGroup {
   // Whether the command was still running when this process got a signal that ends a process by
   // default. Then even a status of 0 does not show that its work is done.
   bool was_asked_to_end() const { return was_asked_to_end_; }
+  // Whether this process has got such a signal at any time.
+  static bool has_ending_signal();
   // The errno with which the command could not be run, or 0.
   int start_error() const;
 

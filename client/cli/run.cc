@@ -232,8 +232,10 @@ void record_success(const Owner& owner, Duration lease) {
     owner.finish();
   };
   try {
-    attempt({INT32_MAX, Duration(10), Duration(500)}, finish,
-            [&](const Error& error) { return error.kind() != ErrorKind::refused && now() < end; });
+    attempt({INT32_MAX, Duration(10), Duration(500)}, finish, [&](const Error& error) {
+      return error.kind() != ErrorKind::refused && now() < end &&
+             !ProcessGroup::has_ending_signal();
+    });
   } catch (const Error& error) {
     Error(error.kind(), "the command succeeded, but that may not be recorded: " + problem_of(error),
           error.detail())

@@ -1,5 +1,6 @@
 """`fence run` when the database is down, or refuses the login."""
 import json
+import signal
 from pathlib import Path
 
 import pytest
@@ -24,10 +25,11 @@ def test_a_wait_covers_a_database_that_starts_late(start):
         assert status_of(waiter) == 0 and waiter.said().endswith("\nran\n")
 
 
-def test_a_job_that_ends_during_a_restart_runs_once(start, tmp_path, monkeypatch):
+@pytest.mark.parametrize("terminated", [False, True], ids=["runs once", "until SIGTERM"])
+def test_a_job_that_ends_during_a_restart_is_marked_later(start, tmp_path, monkeypatch, terminated):
     monkeypatch.chdir(tmp_path)
     with Server() as server:
-        line = f"run -d {server.url()} n k --lease 60s --tick 1 --skip-status 0 --"
+        line = f"run -d {server.url()} n k --lease 1h --tick 1 --skip-status 0 --"
         job = start(FENCE, *line.split(), "sh", "-c",
                     "echo began; until [ -e go ]; do sleep 0.05; done; echo ended")
         job.wait_until_it_says("began")
@@ -35,6 +37,10 @@ def test_a_job_that_ends_during_a_restart_runs_once(start, tmp_path, monkeypatch
         Path("go").touch()
         job.wait_until_it_says("ended")
         holds_for(3, lambda: job.process.poll() is None)
+        if terminated:
+            job.process.send_signal(signal.SIGTERM)
+            assert status_of(job) == 4 and "may not be recorded" in job.said()
+            return
         server.start()
 
         assert status_of(job) == 0 and fence_run(f"{line} echo again") == ""

@@ -2,6 +2,7 @@
 #include "client/src/attempts.h"
 #include "client/src/lease/campaign.h"
 #include "client/src/lease/older_jobs.h"
+#include "client/src/lease/session_state.h"
 
 namespace fence {
 inline namespace client {
@@ -55,8 +56,24 @@ bool conclude(const OwnerState& owner, const std::string& steps) {
       throw;
     }
   };
+  // The default backoff is shorter than a restart, and without its mark the job would run again.
+  // The repeats end before the lease lapses, which would hide the error of the last one.
+  const Duration lease = owner.session->options.lease;
+  const Duration pause = renewal_pause(lease);
+  const Instant end = now() + call_deadline(lease);
+  const auto has_time = [&](const Error& error) {
+    return is_unanswered(error) && now() + 2 * pause < std::min(end, owner.loss_time()) &&
+           !owner.log->latch() && !owner.session->is_closed();
+  };
   try {
-    return attempt(owner.log->pool->options.backoff, ask, is_unanswered);
+    try {
+      return attempt(owner.log->pool->options.backoff, ask, is_unanswered);
+    } catch (const Error& error) {
+      if (!has_time(error)) {
+        throw;
+      }
+    }
+    return attempt({INT32_MAX, pause, pause}, ask, has_time);
   } catch (const Error& error) {
     if (may_be_done && error.transient()) {
       throw UnknownOutcome("it is unknown whether the job is marked as done: " + problem_of(error),

@@ -435,9 +435,6 @@ int main(int argc, char** argv) try {
     opening.timeout = Duration(busy_ms == nullptr ? 20000 : std::stoll(busy_ms));
     opening.sqlite_extension = fence::Value(std::getenv("ACTOR_SQLITE_LIBRARY")).text();
   }
-  if (const char* attempts = std::getenv("BACKOFF_ATTEMPTS")) {
-    opening.backoff.attempts = std::stoi(attempts);
-  }
   const auto open = late ? fence::Database::open_lazily : fence::Database::open;
   Actor actor(open(argv[1], fence::Fencing::required, opening), options);
   say("ready");

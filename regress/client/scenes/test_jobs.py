@@ -81,8 +81,7 @@ def test_a_deposed_run_does_not_count(stage):
 
 @ON_POSTGRESQL
 @minimal
-def test_a_job_that_returns_during_a_restart_runs_once(client, own, start, monkeypatch):
-    monkeypatch.setenv("BACKOFF_ATTEMPTS", "20")  # By default, C++ gives up after 2.5 to 3.8 s.
+def test_a_job_that_returns_during_a_restart_runs_once(client, own, start):
     endings = {key: words for key, words in ENDINGS.items() if client != "cpp" or ":a" not in words}
     with stage_on(own, client, start) as stage:
         a = stage.actor()
@@ -129,7 +128,7 @@ def test_a_mark_that_is_never_answered_has_an_unknown_outcome(stage, deposed):
     assert job.answer() == "unknown_outcome" and not is_marked(stage)
 
 
-@plays("postgresql", "sql", long=True, without={"cpp", "java", *cast.WITHOUT_CANCEL})
+@plays("postgresql", "sql", long=True, without={"cpp", *cast.WITHOUT_CANCEL})
 def test_a_cancellation_ends_the_repeats_of_a_mark(stage):
     port, order = stage.proxy()
     a = stage.actor(port=port)
@@ -143,10 +142,10 @@ def test_a_cancellation_ends_the_repeats_of_a_mark(stage):
     assert order("barred") - before < 10, "it went on for the whole call deadline"
 
 
-@plays("postgresql", "sql", long=True, without={"java"})
+@plays("postgresql", "sql", long=True)
 @minimal
 def test_sigterm_ends_the_repeats_of_a_mark(stage):
-    """Java's actor closes its session in a shutdown hook, which gives a job one lease to end."""
+    """Java's actor closes its session in a shutdown hook, so its job can still answer."""
     port, order = stage.proxy()
     a = stage.actor(port=port)
     order("bar fence_finish")
@@ -155,13 +154,12 @@ def test_sigterm_ends_the_repeats_of_a_mark(stage):
     a.program.process.send_signal(signal.SIGTERM)
 
     assert a.program.process.wait(LONGEST) in (-signal.SIGTERM, 128 + signal.SIGTERM)
-    assert not job.reply()
+    assert stage.client == "java" or not job.reply()
 
 
 @plays("postgresql", "sql", long=True)
 @minimal
-def test_a_failover_refuses_a_repeated_mark(stage_with_standby, monkeypatch):
-    monkeypatch.setenv("BACKOFF_ATTEMPTS", "20")
+def test_a_failover_refuses_a_repeated_mark(stage_with_standby):
     stage = stage_with_standby
     a = stage.actor()
     job = a.send("job k 7 - 0 own[ insert:o ] pause").paused()

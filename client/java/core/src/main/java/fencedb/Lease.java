@@ -194,7 +194,10 @@ final class Lease {
     return !superseded && Clock.now() < lostAt;
   }
 
-  /** Calls fence_finish, which is safe to repeat. Outlasts transient errors for up to a lease. */
+  /**
+   * Calls fence_finish, which is safe to repeat. Outlasts transient errors for up to a lease,
+   * unless the thread is interrupted or the session is closing.
+   */
   boolean finish(String steps) {
     String marked = Objects.requireNonNull(run);
     long end = Clock.now() + session.timing.lease();
@@ -204,7 +207,8 @@ final class Lease {
             () ->
                 call(session.calls, session.timing.callDeadline(), "fence_finish", marked, steps));
       } catch (Unavailable e) {
-        if (!isOwned() || Clock.now() >= end) {
+        boolean isCancelled = Thread.currentThread().isInterrupted() || session.isClosing;
+        if (!isOwned() || Clock.now() >= end || isCancelled) {
           throw new FenceException(
               "it is unknown whether the job of " + this + " is marked as done: " + e.getMessage(),
               "08007",

@@ -26,6 +26,8 @@ final class Session {
 
   final CompletableFuture<Boolean> opened = new CompletableFuture<>();
 
+  volatile boolean isClosing;
+
   Session(Fence.Connector connector, Timing timing, String label) {
     this.timing = timing;
     this.label = label;
@@ -48,6 +50,7 @@ final class Session {
 
   /** Gives running work one lease, and then the releases their deadline. */
   void close() {
+    isClosing = true;
     Future<?> campaigns = waiters.close();
     Lease.endAll(List.copyOf(leases), timing.lease());
     long end = Clock.now() + Timing.RELEASE_DEADLINE;
