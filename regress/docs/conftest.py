@@ -1,7 +1,8 @@
 import contextlib
 
 import pytest
-from pgserver import DATABASE, USER, Server
+from docs.recipes import set_up
+from pgserver import DATABASE, Server
 from sql_edition import APP, EVICTS, INSTALLER, SqlServer
 
 
@@ -25,14 +26,7 @@ def page_server(pages_server):
 
 @pytest.fixture(params=[Server, SqlServer], ids=["extension", "sql"])
 def recipe_server(request):
-    """A new server after the setup.sql of the module's RECIPE, which creates ordinary roles. On the
-    SQL edition no superuser runs that script, and the installer may evict nobody."""
-    with request.param() as server:
-        server.admin = INSTALLER if request.param is SqlServer else USER
-        if request.param is SqlServer:
-            server.sql(f"ALTER ROLE {INSTALLER} CREATEROLE; REVOKE {EVICTS} FROM {INSTALLER}")
-        with server.connect(user=server.admin) as db:
-            db.execute((request.module.RECIPE / "setup.sql").read_text())
+    with set_up(request.param, request.module.RECIPE) as server:
         yield server
 
 

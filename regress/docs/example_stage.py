@@ -40,8 +40,8 @@ class Stage:
         found = (connection or self.admin).execute("SELECT rolname FROM pg_roles").fetchall()
         return {name for name, in found}
 
-    def dsn(self, role):
-        return self.server.dsn(dbname=self.database, user=role)
+    def dsn(self, role, **address):
+        return self.server.dsn(dbname=self.database, user=role, **address)
 
     def psql(self, script):
         subprocess.run([self.server.bindir / "psql", "-Xq", "-v", "ON_ERROR_STOP=1", "-d",
