@@ -6,6 +6,7 @@ import signal
 import pytest
 import variant
 from commands import succeed
+from docs.recipes import behind_router
 from node_modules import link_modules
 from pgserver import Server
 from program import LONGEST, wait_until
@@ -37,7 +38,7 @@ def compile_as_the_readme_does(tmp_path_factory):
 @pytest.fixture(name="member")
 def members(compiled, recipe_server, start, tmp_path):
     """Starts the relay, with other times than its own if they are given."""
-    def member(times=None, action=None):
+    def member(times=None, action=None, **variables):
         program, hook = compiled, tmp_path / "hook.cjs"
         if times:
             text, count = re.subn(r"lease: '\w+', maxStall: '\w+'", times, compiled.read_text())
@@ -46,7 +47,7 @@ def members(compiled, recipe_server, start, tmp_path):
         if action is not None:
             hook.write_text(AT_FIRST_EVENT % action)
         return start("node", *["--require", hook] * (action is not None), program,
-                     environment={**recipe_server.variables(), "PGUSER": "relay"})
+                     environment={**recipe_server.variables(), "PGUSER": "relay", **variables})
     return member
 
 
@@ -119,3 +120,26 @@ def test_a_shard_whose_broker_hangs_is_taken_again(recipe_server, member):
     relay = member("lease: '2s', maxStall: '2s'", HANG)
     wait_for_balances(recipe_server, ada=1)
     assert published(relay)[:2] == [1, 1]
+
+
+def test_behind_a_router_an_event_is_published_and_applied_once(recipe_server, member):
+    produce(recipe_server, ("ada", 100))
+    with behind_router(recipe_server) as router:
+        relay = member("lease: '1m', maxStall: '10m'", PGPORT=router.port)
+        wait_for_balances(recipe_server, ada=100)
+        produce(recipe_server, ("ada", 1))
+        wait_for_balances(recipe_server, ada=101)
+        stop(relay)
+    assert published(relay) == [100, 1]
+
+
+def test_an_event_that_a_standby_repeats_is_applied_once(recipe_server, compiled, start):
+    (program := compiled.with_name("on_standby.js")).write_text(
+        compiled.read_text().replace("FOR SHARE`", "`"))
+    produce(recipe_server, ("ada", 100))
+    with behind_router(recipe_server) as router:
+        relay = start("node", program, environment={
+            **recipe_server.variables(), "PGUSER": "relay", "PGPORT": router.port})
+        wait_until(lambda: len(published(relay)) >= 3)
+        stop(relay)
+    wait_for_balances(recipe_server, ada=100)

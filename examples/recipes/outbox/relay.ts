@@ -7,12 +7,18 @@ const SHARDS = 16;
 /** node-postgres returns bigint as a string. */
 interface OutboxEvent { id: string; account: string; cents: number }
 
-const NEXT_EVENTS = 'SELECT id, account, cents FROM outbox WHERE shard = $1 ORDER BY id LIMIT 100';
+// FOR SHARE locks nothing here. It keeps pgpool-II from reading handled events on a standby.
+const NEXT_EVENTS = `
+  WITH on_primary AS (SELECT id, account, cents FROM outbox WHERE shard = $1 ORDER BY id LIMIT 100)
+  SELECT * FROM on_primary ORDER BY id FOR SHARE`;
 const APPLY = `
   INSERT INTO balance(account, shard, cents) VALUES ($1, $2, $3)
   ON CONFLICT (account) DO UPDATE SET cents = balance.cents + excluded.cents`;
 // It names each ID, because an event with a lower one may have committed since the read.
-const DELETE = 'DELETE FROM outbox WHERE shard = $1 AND id = ANY ($2)';
+const DELETE = `
+  WITH deleted AS (
+    DELETE FROM outbox WHERE shard = $1 AND id = ANY ($2) RETURNING id, account, cents)
+  SELECT * FROM deleted ORDER BY id`;
 
 // For polling: an idle shard then uses no transaction ID, as shard.transaction() would.
 const pool = new pg.Pool({ max: 2 }).on('error', console.error);
@@ -40,10 +46,12 @@ async function relay(shard: Shard<pg.Client>): Promise<void> {
     }
     // Exactly once: the sums commit with the delete, and only while the shard is owned.
     await shard.transaction(async (db) => {
-      for (const { account, cents } of events) {
+      // Only deleted rows count, because a read from a standby can repeat an event.
+      const ids = events.map(({ id }) => id);
+      const deleted = await db.query<OutboxEvent>(DELETE, [shard.number, ids]);
+      for (const { account, cents } of deleted.rows) {
         await db.query(APPLY, [account, shard.number, cents]);
       }
-      await db.query(DELETE, [shard.number, events.map(({ id }) => id)]);
     });
   }
 }
