@@ -5,6 +5,7 @@ from contextlib import closing
 import pytest
 from docs import example_stage
 from docs import sqlite_stage
+from docs.recipes import behind_router, let_the_router_look_up
 from program import LONGEST, wait_until
 
 pytestmark = pytest.mark.long
@@ -26,6 +27,15 @@ def check_no_update_is_lost(stage, counter):
 def test_on_postgresql(server, tmp_path):
     with closing(example_stage.Stage(server, tmp_path, "counter")) as stage:
         check_no_update_is_lost(stage, lambda **how: stage.start("counter.py", 50, stage.dsn("counting"), **how))
+
+
+def test_behind_a_router(server, tmp_path):
+    with (closing(example_stage.Stage(server, tmp_path, "counter")) as stage,
+          behind_router(server, num_init_children=1) as router):
+        let_the_router_look_up(dsn := stage.dsn("counting", port=router.port), "delegation_grant")
+        counter = stage.start("counter.py", 5, dsn)
+        assert counter.process.wait(LONGEST) == 0
+        assert stage.ask("SELECT n FROM counter") == [(5,)]
 
 
 @pytest.mark.parametrize("way", [sqlite_stage.PYTHON, sqlite_stage.NODE])

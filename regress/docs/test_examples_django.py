@@ -10,7 +10,7 @@ import psycopg
 import pytest
 import transcript
 import variant
-from docs.recipes import PAGE, RECIPES, finish
+from docs.recipes import PAGE, RECIPES, behind_router, finish
 from docs.sweeping import check_sweep
 from program import wait_until
 
@@ -145,3 +145,16 @@ def test_django_cancels_a_frozen_atomic_request(project, tmp_path, fence, outcom
     project.variables["FENCE"] = fence
     finish(project.manage("runs_owner", "migrate"))
     assert cancel_the_run_of_a_frozen_worker(project, tmp_path / "document", True) == outcome
+
+
+@pytest.mark.parametrize("project", ["extension"], indirect=True)
+@pytest.mark.newest(also="debian")
+def test_django_sees_a_cancellation_behind_a_router(project, page_server):
+    finish(project.manage("runs_owner", "migrate"))
+    project.db.execute(f"INSERT INTO runs_document VALUES (1, '{PAGE}')")
+    finish(project.request("/documents/1/queue"))
+    with behind_router(page_server) as router:
+        finish(project.request("/runs/1/cancel"))
+        project.variables["PGPORT"] = router.port
+        assert finish(project.manage("runs_app", "work")) == "run 1: cancelled"
+    assert project.runs() == [("cancelled", 0)]

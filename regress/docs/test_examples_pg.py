@@ -5,6 +5,7 @@ import re
 import pytest
 import variant
 from docs.example_stage import Stage
+from docs.recipes import behind_router
 from docs.sweeping import check_sweep
 from pgserver import Server
 from program import wait_until
@@ -134,6 +135,15 @@ def test_many_workers_finish_each_job_once(stage):
     assert stage.ask("SELECT job_id, count(*) FROM stored WHERE state = 'done' GROUP BY 1"
                      " HAVING count(*) > 1") == []
     check_sweep("examples/postgresql/README.md", "jobs", stage.admin)
+
+
+@on("job_queue")
+def test_behind_a_router_the_primary_says_whether_a_job_is_done(stage):
+    add_job(stage, "true")
+    with behind_router(stage.server) as router:
+        worker = stage.start("worker.py", stage.dsn("queue_worker", port=router.port))
+        worker.wait_until_it_says("job 1: attempt 1 is done")
+        assert router.reads_of_standby(stage.database) == []
 
 
 @on("job_queue")
@@ -275,6 +285,19 @@ def test_money_is_neither_made_nor_lost(stage):
                stage.ask(IN_FLIGHT) == [(0,)])
     assert total(stage) == 400
     assert stage.ask("SELECT accepted FROM transfer WHERE amount = 1000") == [(False,)]
+
+
+@on("accounts")
+def test_behind_a_router_an_actor_continues_from_its_predecessor(stage):
+    with behind_router(stage.server) as router:
+        for transfers in 1, 2:
+            actor = stage.start("actor.py", stage.dsn("actor", port=router.port), "ada", "bob")
+            actor.wait_until_it_says(f"at epoch {transfers}")
+            ask_for(stage, "ada", "bob", 10)
+            wait_until(lambda: len(stage.ask("SELECT FROM transfer")) == transfers)
+            actor.kill()
+        assert stage.ask(BALANCES)[:2] == [("ada", 80), ("bob", 120)]
+        assert router.reads_of_standby(stage.database) == []
 
 
 # ---- all of them -------------------------------------------------------------------------

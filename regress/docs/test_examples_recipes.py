@@ -10,7 +10,7 @@ import psycopg
 import pytest
 import transcript
 from docs.guide_project import START_UP
-from docs.recipes import PAGE, RECIPES, finish
+from docs.recipes import PAGE, RECIPES, behind_router, finish
 from docs.sweeping import check_sweep
 from go_programs import application
 from node_modules import node_path
@@ -40,8 +40,9 @@ def go_builder(tmp_path_factory):
 @pytest.fixture(name="run")
 def runner(page_server, start, fence, built):
     """Starts a program of the recipes with FENCE set, and LangGraph's tracing off."""
-    def run(name, *words, **options):
+    def run(name, *words, port=page_server.port, **options):
         variables = {**page_server.variables(), **transcript.packages(), "FENCE": fence,
+                     "PGPORT": str(port),
                      "LANGSMITH_TRACING": "false", "LANGCHAIN_TRACING_V2": "false"}
         if name.endswith(".go"):
             return start(built(name), *words, environment=variables, **options)
@@ -238,6 +239,20 @@ def test_river_workers_start_together_on_a_new_database(run):
         worker.wait_until_it_says("working")
 
 
+@pytest.mark.parametrize("fence", ["on"])
+def test_behind_a_router_river_sees_an_earlier_attempts_row(page_server, db, run):
+    finish(run("river/setup.sql"))
+    (migrating := run("river/worker.go")).wait_until_it_says("working")
+    migrating.kill()
+    with behind_router(page_server) as router:
+        with db.transaction():
+            db.execute("SELECT fence.fence_lock('charges', 1)")
+            db.execute("INSERT INTO charge VALUES (1, 'ada')")
+        run("river/worker.go", "ada", port=router.port)
+        wait_until(lambda: page_server.sql("SELECT 1 FROM river_job WHERE state = 'completed'"))
+    assert db.execute("TABLE charge").fetchall() == [(1, "ada")]
+
+
 def bill_beside_a_frozen_run(db, bill, fence, table="purchase"):
     """Returns the invoices after a run that has read 100 cents resumes behind one that read 150."""
     first = freeze_after_its_read(db, bill, table)
@@ -276,11 +291,15 @@ def test_gorm(db, run, built, fence, cents):
         db, lambda: run("gorm/bill.go", 7), fence, "gate") == [(7, cents)]
 
 
+def need_alembic():
+    if not all(map(importlib.util.find_spec, ("alembic", "psycopg2"))):
+        pytest.skip("Alembic or psycopg2 is not installed; run `scripts/deps drivers`")
+
+
 @pytest.mark.newest(also="debian")
 @both_ways
 def test_sqlalchemy_and_alembic(db, run, fence, cents):
-    if not all(map(importlib.util.find_spec, ("alembic", "psycopg2"))):
-        pytest.skip("Alembic or psycopg2 is not installed; run `scripts/deps drivers`")
+    need_alembic()
     finish(run("sqlalchemy_alembic/alembic.ini", "upgrade", "1"))
     with db.transaction():
         db.execute("SELECT fence.fence_acquire('invoices', 7, 0)")
@@ -315,3 +334,41 @@ def test_a_scheduled_job_on_three_hosts(db, run, fees):
         "charged", "charged", "already charged"]
     assert fees_taken() == fees + 2
     check_sweep(PAGE, "billing", db)
+
+
+@pytest.mark.parametrize("fence", ["on"])
+@pytest.mark.parametrize("setup, program", [
+    ("drizzle/setup.sql", "drizzle/bill.js"), ("gorm/setup.sql", "gorm/bill.go"),
+    pytest.param("sqlalchemy_alembic/alembic.ini upgrade head", "sqlalchemy_alembic/bill.py",
+                 marks=pytest.mark.newest(also="debian"))], ids=["drizzle", "gorm", "sqlalchemy"])
+def test_behind_a_router_an_invoice_has_the_latest_purchase(page_server, db, run, setup, program):
+    if "alembic" in setup:
+        need_alembic()
+    finish(run(*setup.split()))
+    db.execute("DELETE FROM purchase; INSERT INTO purchase(customer, cents) VALUES (7, 100)")
+    with behind_router(page_server) as router:
+        db.execute(SPEND_50)
+        assert finish(run(program, 7, port=router.port)) == "billed 150"
+
+
+@pytest.mark.parametrize("fence", ["on"])
+def test_behind_a_router_a_job_charges_the_latest_fee(page_server, db, run):
+    finish(run("scheduled_job/setup.sql"))
+    with behind_router(page_server) as router:
+        db.execute("UPDATE plan SET daily_cents = 1")
+        assert finish(run("scheduled_job/charge.py", "2030-01-01", port=router.port)) == "charged"
+    assert db.execute("SELECT cents FROM account").fetchall() == [(999,)]
+
+
+@pytest.mark.parametrize("fence, setup, language", [
+    ("on", "setup.js", "js"),
+    pytest.param("on", "agent.py --setup", "py", marks=pytest.mark.newest)])
+def test_behind_a_router_langgraph_loses_no_turn(page_server, run, setup, language):
+    assert run(*f"langgraph/{setup}".split()).process.wait(4 * LONGEST) == 0
+    with behind_router(page_server) as router:
+        for message, answer in ("Book it", "Booked"), ("Thanks", "Bye"):
+            agent = run(f"langgraph/agent.{language}", "trip", message, port=router.port,
+                        takes_orders=True)
+            agent.order(answer)
+            conversation = finish(agent)
+    assert conversation == "Book it | Booked | Thanks | Bye"

@@ -12,6 +12,7 @@ import pytest
 import variant
 from docs import example_stage
 from docs import sqlite_stage
+from docs.recipes import behind_router, let_the_router_look_up
 from program import LONGEST, Program, wait_until
 
 pytestmark = pytest.mark.long
@@ -219,3 +220,17 @@ def test_the_readme_shows_what_is_printed(stage):
             assert printed == "".join(f"{line}\n" for line in shown.splitlines()
                                       if line not in said)
     assert shares(stage) == {"first": 64}
+
+
+def test_behind_a_router_a_message_is_handled_once(server, tmp_path):
+    with contextlib.closing(example_stage.Stage(server, tmp_path, "shards")) as stage:
+        send = "INSERT INTO message(key, body) VALUES ('ada', 'hello')"
+        stage.admin.execute(send)
+        with behind_router(server, num_init_children=1) as router:
+            stage.admin.execute(send)
+            dsn = stage.dsn("message_worker", port=router.port)
+            let_the_router_look_up(dsn, "executor_register", "executor_renew", "shard_rebalance",
+                                   "oplog_metadata_upsert")
+            worker = stage.start("worker.py", "first", dsn)
+            wait_until(lambda: worker.said().count("handled") >= 2)
+        assert re.findall(r"handled message (\d)", worker.said()) == ["1", "2"]

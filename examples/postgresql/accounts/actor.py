@@ -48,7 +48,7 @@ class Actor:
     def __init__(self, conn, accounts):
         self.conn, self.accounts = conn, accounts
         self.writer = str(uuid.uuid4())
-        (self.epoch,) = conn.execute(NEXT_EPOCH, [accounts]).fetchone()
+        [(self.epoch,)] = self.read(NEXT_EPOCH)
         # First the claim, alone in its transaction: all accounts, or none where another actor
         # was faster.
         claims = [{"key": account, "epoch": self.epoch} for account in accounts]
@@ -58,7 +58,12 @@ class Actor:
             conn.execute(EVICT, [account, self.epoch, self.writer])
         # Then read. From the claim on nobody else can change these rows, so what was read stays
         # true for as long as the epoch is ours: and that is asked at each write.
-        self.balances = dict(conn.execute(LOAD, [accounts]).fetchall())
+        self.balances = dict(self.read(LOAD))
+
+    def read(self, query: str) -> list:
+        # FOR SHARE locks nothing here. It keeps pgpool-II from reading on a standby that lags.
+        on_primary = f"WITH on_primary AS ({query}) SELECT * FROM on_primary FOR SHARE"
+        return self.conn.execute(on_primary, [self.accounts]).fetchall()
 
     def write(self, balances, *statements):
         """The fenced part. balances: what becomes of those that change. In memory they change
@@ -94,10 +99,10 @@ class Actor:
 
     def run(self):
         while True:
-            requests = self.conn.execute(REQUESTS, [self.accounts]).fetchall()
+            requests = self.read(REQUESTS)
             for request in requests:
                 self.transfer(*request)
-            messages = self.conn.execute(MESSAGES, [self.accounts]).fetchall()
+            messages = self.read(MESSAGES)
             for message in messages:
                 self.receive(*message)
             if not requests and not messages:

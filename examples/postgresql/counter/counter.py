@@ -8,12 +8,15 @@ import uuid
 import psycopg
 
 LOCK = ("counters", "hits", str(uuid.uuid4()))  # scope, key, this process as a holder
+# FOR SHARE locks nothing here. It keeps pgpool-II from reading on a standby that lags.
+READ = """WITH on_primary AS (SELECT n FROM counter WHERE name = 'hits')
+          SELECT * FROM on_primary FOR SHARE"""
 
 
 def increment(connection):
     grant, = connection.execute("SELECT fence.delegation_grant(%s, %s, %s, 30000, 30000)", LOCK).fetchone()
     held = (*LOCK, grant["token"])
-    n, = connection.execute("SELECT n FROM counter WHERE name = 'hits'").fetchone()
+    n, = connection.execute(READ).fetchone()
     # However long it pauses here: if anybody else had the key since the grant, the token is refused.
     with connection.transaction():
         connection.execute("SELECT fence.delegation_assert(%s, %s, %s, %s)", held)

@@ -24,7 +24,10 @@ TAKE = """
                   WHERE o.job_id = job.id AND (o.state = 'done' OR o.attempt >= 3))
                 ORDER BY id LIMIT 1 FOR NO KEY UPDATE SKIP LOCKED)
     RETURNING id, attempt, command, fence.fence_acquire('jobs', id, lease_ms => 0)"""
-IS_DONE = "SELECT 1 FROM job_outcome WHERE job_id = %s AND state = 'done'"
+# FOR SHARE locks nothing here. It keeps pgpool-II from reading on a standby that lags.
+IS_DONE = """
+    WITH on_primary AS (SELECT 1 FROM job_outcome WHERE job_id = %s AND state = 'done')
+    SELECT * FROM on_primary FOR SHARE"""
 EXTEND = "UPDATE job SET taken_until = clock_timestamp() + %s WHERE id = %s AND attempt = %s"
 FINISH = """
     INSERT INTO job_outcome(job_id, attempt, state, output) VALUES (%s, %s, %s, %s)

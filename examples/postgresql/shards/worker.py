@@ -22,12 +22,15 @@ RELEASE = "SELECT fence.shard_release('workers', %s, %s)"
 DEREGISTER = "SELECT fence.executor_deregister('workers', %s)"
 CLAIM = "SELECT fence.oplog_metadata_upsert('messages', %s, %s, %s)"
 APPEND = "SELECT fence.fenced_append('messages', %s, %s, %s, %s, %s)"
+# FOR SHARE locks nothing here. It keeps pgpool-II from reading on a standby that lags.
 NEXT = """
-    SELECT id, key, body, fence.shard_of('workers', key) FROM message AS m
-    WHERE fence.shard_of('workers', key) = ANY(%s) AND NOT EXISTS (
-      SELECT FROM fence.oplog_entries AS e
-      WHERE e.namespace = 'messages' AND e.key = m.key AND e.idx = m.id)
-    ORDER BY id LIMIT 1"""
+    WITH on_primary AS (
+      SELECT id, key, body, fence.shard_of('workers', key) FROM message AS m
+      WHERE fence.shard_of('workers', key) = ANY(%s) AND NOT EXISTS (
+        SELECT FROM fence.oplog_entries AS e
+        WHERE e.namespace = 'messages' AND e.key = m.key AND e.idx = m.id)
+      ORDER BY id LIMIT 1)
+    SELECT * FROM on_primary FOR SHARE"""
 
 PAUSE = 0.1  # seconds between two looks for messages
 REFUSED = {"ZF001", "ZF002", "ZF003", "ZF004", "ZF021"}  # the key, or the lease, is not ours

@@ -29,8 +29,10 @@ func bill(ctx context.Context, db *gorm.DB, session *fencedb.Session, customer i
 	ctx = owner.Context() // so that the loss of the key cancels a running statement
 
 	invoice := Invoice{Customer: customer}
-	err = db.WithContext(ctx).Table("purchase").Where("customer = ?", customer).
-		Select("coalesce(sum(cents), 0)").Scan(&invoice.Cents).Error
+	sum := db.Table("purchase").Where("customer = ?", customer).Select("coalesce(sum(cents), 0)")
+	// FOR SHARE locks nothing here. It keeps pgpool-II from reading on a standby that lags.
+	err = db.WithContext(ctx).Raw("WITH on_primary AS (?) SELECT * FROM on_primary FOR SHARE", sum).
+		Scan(&invoice.Cents).Error
 	if err != nil {
 		return 0, owner.Explain(context.Background(), err)
 	}

@@ -50,8 +50,10 @@ func (w *Worker) charge(ctx context.Context, job *river.Job[Charge]) error {
 	defer owner.Release()
 
 	var done bool // by an attempt that River had given up on
-	err = w.pool.QueryRow(ctx, "SELECT EXISTS (SELECT FROM charge WHERE job_id = $1)", job.ID).
-		Scan(&done)
+	// FOR SHARE locks nothing here. It keeps pgpool-II from reading on a standby that lags.
+	err = w.pool.QueryRow(ctx, `
+		WITH on_primary AS (SELECT EXISTS (SELECT FROM charge WHERE job_id = $1))
+		SELECT * FROM on_primary FOR SHARE`, job.ID).Scan(&done)
 	if err != nil || done {
 		return err
 	}

@@ -6,6 +6,10 @@ from datetime import date
 import fencedb
 import psycopg
 
+# FOR SHARE locks nothing here. It keeps pgpool-II from reading on a standby that lags.
+FEES = """WITH on_primary AS (SELECT daily_cents, customer FROM plan)
+          SELECT * FROM on_primary FOR SHARE"""
+
 
 def charge(session: fencedb.Session[object], day: date) -> str:
     # A key for each day. With the day as the tick, a later day would make a missed one look paid.
@@ -15,7 +19,7 @@ def charge(session: fencedb.Session[object], day: date) -> str:
         with psycopg.connect(autocommit=True) as db:
             # Fence cannot end a statement on this connection, which would keep its accounts locked.
             db.execute("SET statement_timeout = '1h'")
-            fees = db.execute("SELECT daily_cents, customer FROM plan").fetchall()
+            fees = db.execute(FEES).fetchall()
             with db.transaction():
                 if os.environ.get("FENCE") != "off":
                     owner.finish(db)  # the day is done if and only if this transaction commits

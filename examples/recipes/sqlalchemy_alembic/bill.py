@@ -28,8 +28,10 @@ class Invoice(Base):
 
 def bill(keys: fencedb.Session[object], customer: int) -> int:
     with keys.acquire("invoices", customer) as owner:
+        total = select(func.sum(Purchase.cents)).filter_by(customer=customer).cte()
         with Session() as db:
-            cents: int = db.scalar(select(func.sum(Purchase.cents)).filter_by(customer=customer))
+            # FOR SHARE locks nothing here. It keeps pgpool-II from reading on a standby that lags.
+            cents: int = db.scalar(select(total).with_for_update(read=True))
         with Session.begin() as db:
             if os.environ.get("FENCE") != "off":
                 owner.assert_on(db)
