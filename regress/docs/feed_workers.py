@@ -15,9 +15,10 @@ class RolledBack(Exception):
     pass
 
 
-def store_of(connection, before_commit=lambda: None):
+def store_of(connection, before_commit=lambda: None, before=lambda sql: None):
     class Store(orders.Store):
         def run(self, sql, **values):
+            before(sql)
             if sql == "COMMIT":
                 before_commit()
             return super().run(sql, **values)
@@ -34,6 +35,13 @@ class Projector(Worker):
     def step(self):
         if not store_of(self.db.connection, lambda: self.reach("commit")).project():
             time.sleep(0.02)
+
+
+class Rebuilder(Projector):
+    def step(self):
+        store_of(self.db.connection, lambda: self.reach("commit")).rebuild()
+        self.note("rebuilt")
+        time.sleep(0.1)
 
 
 class Writer(Projector):

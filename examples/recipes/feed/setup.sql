@@ -54,6 +54,7 @@ GRANT SELECT, DELETE ON unsent TO projector;
 GRANT SELECT, INSERT, UPDATE, DELETE ON summary, summary_cursor TO projector;
 SELECT fence.fence_grant_writer('projector', 'feeds');
 SELECT fence.fence_grant_writer('projector', 'projections');
+SELECT fence.fence_grant_reader('projector');  -- A rebuild reads the orders' own logs.
 
 ALTER ROLE shop SET idle_in_transaction_session_timeout = '1min';
 ALTER ROLE shop SET statement_timeout = '2min';
