@@ -1,4 +1,5 @@
 """examples/recipes/fence_run: a Ruby program leads under `fence run`, and is superseded."""
+import configparser
 import os
 import re
 import shutil
@@ -8,6 +9,7 @@ from pathlib import Path
 
 import pytest
 import variant
+from commands import succeed
 from pgserver import Server
 from program import LONGEST, wait_until
 from sql_edition import SqlServer
@@ -15,9 +17,10 @@ from sql_edition import SqlServer
 pytestmark = [pytest.mark.long, pytest.mark.expects_in_log("fence terminated process")]
 
 RECIPE = variant.TOP / "examples/recipes/fence_run"
+UNIT = RECIPE / "scheduler.service"
 
 
-@pytest.fixture(scope="module", autouse=True)
+@pytest.fixture(scope="module")
 def ruby():
     if not shutil.which("ruby") or subprocess.call(["ruby", "-e", "require 'pg'"]):
         pytest.skip("Ruby or ruby-pg is not installed; run `scripts/deps drivers`")
@@ -30,10 +33,10 @@ def connection(recipe_server):
 
 
 @pytest.fixture(name="lead")
-def leaders(recipe_server, start, tmp_path):
+def leaders(ruby, recipe_server, start, tmp_path):
     """By default no renewal falls within the test, so only the database can stop a write."""
-    def lead(name, seconds=600):
-        return start(RECIPE / "lead.sh", tmp_path / name, environment={
+    def lead(name, seconds=600, command=None):
+        return start(*command or [RECIPE / "lead.sh", tmp_path / name], environment={
             **recipe_server.variables(), "PGUSER": "scheduler", "PGAPPNAME": name, "FENCE_URL": "",
             "PATH": f"{variant.built('client')}:{os.environ['PATH']}",
             "LEASE": f"{seconds}s", "MAX_STALL": f"{seconds}s"})
@@ -112,3 +115,37 @@ def test_a_leader_that_hangs_hands_over(db, lead):
         assert hung.process.wait(LONGEST) == 3
     assert "stalled" in hung.said()
     assert set(wait_until(lambda: epochs(db))) == {epoch_of(successor)}
+
+
+def test_systemd_accepts_the_unit():
+    if not shutil.which("systemd-analyze"):
+        pytest.skip("systemd-analyze is not installed; run `scripts/deps systemd`")
+    # A misspelt setting is only a warning, which names the file.
+    assert UNIT.name not in succeed("systemd-analyze", "verify", UNIT)
+
+
+def test_the_unit_expects_the_ways_in_which_a_copy_ends(db, lead, tmp_path):
+    (unit := configparser.ConfigParser()).read_string(UNIT.read_text())
+    service = unit["Service"]
+
+    def copy(name):
+        (folder := tmp_path / name).mkdir()
+        return lead(name, command=[
+            word.replace("/opt/scheduler", str(RECIPE)).replace(
+                f"/run/{service['RuntimeDirectory']}", str(folder))
+            for word in service["ExecStart"].split()])
+
+    def status_after(program, number):
+        program.process.send_signal(number)  # With KillMode=mixed, only fence run gets it.
+        return program.process.wait(LONGEST)
+
+    leader = copy("leader")
+    wait_until((tmp_path / "leader/progress").exists)
+    for number in signal.SIGHUP, signal.SIGTERM:
+        waiter = copy(number.name)
+        wait_for_a_waiter(db)
+        assert status_after(waiter, number) == -number  # which Restart=on-failure counts as clean
+        wait_until(lambda: db.execute("SELECT FROM fence.fence_leases WHERE waiters = 0").rowcount)
+    assert status_after(leader, signal.SIGTERM) == 143
+    assert [service[name] for name in ("SuccessExitStatus", "Restart", "KillMode")] == [
+        "143", "always", "mixed"]
