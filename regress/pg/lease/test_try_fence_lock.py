@@ -124,8 +124,9 @@ def test_tries_evict_a_holder_only_once_it_is_idle_and_past_its_lease(scene):
 @evicts
 def test_one_try_evicts_a_holder_that_has_stalled_in_a_pipeline(scene):
     holder = stalled_holder(scene)
-    wait_until(lambda: scene.ask("SELECT state_change < clock_timestamp() - interval '1 s'"
-                                 " FROM pg_stat_activity WHERE pid = %s", holder.pid))
+    # The extension spares a holder for at least its own evict_after, here the default of 1 s.
+    spared_until = scene.ask("SELECT clock_timestamp() + interval '1.1 s'")
+    wait_until(lambda: scene.ask("SELECT clock_timestamp() > %s", spared_until))
     assert try_anew(scene)
     scene.wait_for_exit(holder.pid)
 
