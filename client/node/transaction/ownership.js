@@ -5,8 +5,9 @@ const { now, unlessAborted } = require('../clock');
 const { Queue } = require('../connection/queue');
 const { SQL, asQuery } = require('../connection/statements');
 const { isBreak } = require('../connection/transient_errors');
-const { ConnectionLost, FenceError, Refused, Unconfirmed, driverError, hide, inDoubt, refusalIn } =
-  require('../errors');
+const {
+  ConnectionLost, FenceError, Refused, Unconfirmed, UnknownOutcome, driverError, hide, refusalIn,
+} = require('../errors');
 const { noteReleaseInside, releasedInside } = require('../lease/release_queue');
 const { inside, refuseNesting, scopes } = require('../lease/scope');
 const { RELEASE_DEADLINE, renewalPause } = require('../timing');
@@ -251,7 +252,9 @@ class Ownership {
     const { lease } = this, { needsFinish } = steps, verdict = verdictOf(steps);
     if (!needsFinish) lease.limits.guard();
     const alone = asQuery((sql, values) => this.askAtEnd(sql, values).catch((error) => {
-      throw error instanceof ConnectionLost && !needsFinish ? inDoubt(error) : lease.note(error);
+      if (!(error instanceof ConnectionLost) || needsFinish) throw lease.note(error);
+      throw new UnknownOutcome(`cannot confirm that ${steps.job} is done: ${error.message}`,
+        { cause: error });
     }));
     if (!await mark(steps, verdict, inside ?? alone)) throw lease.loss ?? notDone(verdict.whyNot);
     logDone(steps, verdict);

@@ -198,7 +198,8 @@ def test_closing_the_session_ends_the_repeats_of_a_mark(cut_off, proxied):
         cut_off.close()
 
     proxied[0].ask("bar fence_finish")
-    with pytest.raises(fencedb.UnknownOutcome), cut_off.once("app", "a", 1):
+    with pytest.raises(fencedb.UnknownOutcome, match="cannot confirm that tick 1 of .* is done"), \
+            cut_off.once("app", "a", 1):
         closing = Background(close_during_repeats)
     closing.get()
     assert int(proxied[0].ask("barred")) < 20, "it went on for the whole call deadline"

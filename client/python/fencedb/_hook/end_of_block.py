@@ -14,13 +14,14 @@ from .._clock import now
 from .._connection import statements as sql
 from .._connection.postgresql import BROKEN, IDLE
 from .._connection.transient_errors import is_disconnect
-from .._errors import ConnectionLost, FenceError, Refused
+from .._errors import ConnectionLost, FenceError, Refused, UnknownOutcome
 from .._lease.states import State
+from .._logger import describe
 from .._transaction.application_drivers import Joined
 from .._transaction.job_steps import JobSteps
 from .._transaction.job_verdict import mark, not_done, warn_of_failure
 from .._transaction.of_application import release_in, run_in
-from .._transaction.of_owner import doubted, in_doubt
+from .._transaction.of_owner import doubted
 from .._transaction.ownership import Ownership
 from .transaction_state import HookedTransaction
 
@@ -122,6 +123,7 @@ async def mark_now(ownership: Ownership, job: JobSteps, inside: Joined | None) -
     except Refused as refusal:
         lease.lose(refusal)
     except ConnectionLost as error:
-        raise in_doubt(lease, error, appended=False) from None
+        raise UnknownOutcome(f"cannot confirm that {job.calls.describe()} of"
+                             f" {describe(*lease.name)} is done: {error}") from None
     ownership.require_key()
     raise not_done(job)

@@ -268,7 +268,8 @@ test('a periodic job is done after lost connections', async (t) => {
 test("the session's close ends the repeats of a mark", async (t) => {
   const { connect, order } = await proxy(t), keys = session(t, { lease: 60_000 }, connect);
   await order('bar fence_finish');
-  const failed = assert.rejects(keys.once('app', newKey(), 1, ignore), { name: 'UnknownOutcome' });
+  const failed = assert.rejects(keys.once('app', newKey(), 1, ignore),
+    { name: 'UnknownOutcome', message: /^cannot confirm that tick 1 of .* is done/ });
   await until(async () => await order('barred') > 2);
   await Promise.all([keys.close(), failed]);
   assert.ok(await order('barred') < 20, 'it went on for the whole call deadline');
