@@ -18,7 +18,7 @@ TENANT = "CREATE SCHEMA {0};" + "".join(
 
 
 def with_tables(kind: type[Stage], server: Server, tables: int) -> Stage:
-    stage = type("Tenants", (kind,), {"database": f"doctor_{tables}"})(server)
+    stage: Stage = type("Tenants", (kind,), {"database": f"doctor_{tables}"})(server)
     for tenant in range(tables // 2):
         stage.sql(TENANT.format(f"tenant{tenant}"))
     with server.connect(dbname=stage.database) as superuser:
