@@ -23,7 +23,7 @@ from workers import Crew, crash, freeze, kill
 
 pytestmark = pytest.mark.expects_in_log("fence terminated process")
 long = pytest.mark.long
-GUIDE = variant.TOP / "docs/guide/oplog.md"
+GUIDE = variant.TOP / "docs/guide/feed.md"
 
 
 def opened(file):

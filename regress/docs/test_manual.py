@@ -16,7 +16,7 @@ MARKDOWN = [transcript.TOP / path for path in sources.files(".md")]
 # test_node_frameworks.py, test_spring_guide.py, test_examples_feed.py.
 RUN_ELSEWHERE = {"cpp.md": {"cpp", "console"}, "cli.md": {"console"}, "go.md": {"go"},
                  "tutorial.md": {"python"}, "testing.md": {"js", "python", "yaml"},
-                 "stalls.md": {"python"}, "oplog.md": {"pgsql"},
+                 "stalls.md": {"python"}, "feed.md": {"pgsql"},
                  "schema-tools.md": {"js", "python", "ruby", "yaml"}, "supabase.md": {"pgsql"},
                  "troubleshooting.md": {"pgsql"}, "failover.md": {"go"},
                  "monitoring.md": {"pgsql"},  # through client/monitored.py
