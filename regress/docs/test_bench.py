@@ -12,11 +12,13 @@ import pytest
 
 BENCH = Path(__file__).resolve().parents[2] / "bench"
 sys.path.append(str(BENCH))
-import job_programs  # noqa: E402 (the line before is for these)
+import feed_stores  # noqa: E402 (the line before is for these)
+import job_programs  # noqa: E402
 import plot  # noqa: E402
 from figure import Figure  # noqa: E402
 from parts import recovery, rush, scaling  # noqa: E402
 from parts.sql_edition import SqlStage  # noqa: E402
+from pgserver import Server  # noqa: E402
 from recovery_faults import FAULTS  # noqa: E402
 from recovery_teams import STALE, Contestant, Result  # noqa: E402
 from report import Report  # noqa: E402
@@ -115,6 +117,55 @@ def test_a_rush_fails_unless_every_waiter_has_its_turn(server, monkeypatch, lock
         holder, *waiters = (stage.connect() for _ in range(4))
         with pytest.raises(RuntimeError, match=error):
             rush.rush(stage, holder, waiters, 0, "faulty")
+
+
+@pytest.fixture(params=["plain", "extension", "sql"])
+def shop(request):
+    """On its own server, because it creates roles and any open transaction stops a plain table."""
+    with Server() as server, (made := feed_stores.Shop(server, request.param)).stage:
+        yield made
+
+
+@pytest.mark.parametrize("fault", [
+    "DELETE FROM summary WHERE order_id = 'b'",
+    "UPDATE summary SET events = 'event-1 event-1' WHERE order_id = 'b'",
+    "UPDATE summary SET events = 'event-2 event-1' WHERE order_id = 'a'"],
+    ids=["skipped", "repeated", "reordered"])
+def test_a_shop_fails_unless_each_event_was_applied_once_and_in_order(shop, fault):
+    projector = shop.connect("projector")
+    shop.add(shop.connect("shop"), "a", "b", "a")
+    feed_stores.catch_up(projector)
+    shop.check(projector)
+    with projector.transaction():
+        if shop.kind is feed_stores.Store:
+            projector.lock("projections", "summary")
+        projector.run(fault)
+    with pytest.raises(RuntimeError, match="the projection differs"):
+        shop.check(projector)
+
+
+def test_a_slow_writer_holds_back_only_the_plain_table_and_no_store_skips_it(shop):
+    slow, projector = shop.connect("shop"), shop.connect("projector")
+    slow.transaction = contextlib.nullcontext
+    with slow.connection.transaction():
+        shop.add(slow, "slow")
+        shop.add(shop.connect("shop"), "other")
+        assert projector.project() == (shop.kind is feed_stores.Store)
+    feed_stores.catch_up(projector)
+    shop.check(projector)
+
+
+def test_a_run_of_feed_measures_each_store(tmp_path):
+    done = subprocess.run([BENCH / "run.py", "--scale", "smoke", "--out", tmp_path, "feed"],
+                          capture_output=True, text=True, check=False, timeout=600)
+    assert done.returncode == 0, done.stderr
+    figures = json.loads((tmp_path / "latest.json").read_text())
+    for name in "extension", "sql":
+        assert {f"feed.{name}.{what}" for what in (
+            "event_ratio", "batch_growth", "idle_growth", "usual.delay_seconds",
+            "slow.delay_seconds")} <= set(figures)
+        assert figures[f"feed.{name}.event.over_plain"] > figures["feed.plain.event.over_plain"]
+    assert "feed.plain.slow.delay_seconds" in figures
 
 
 def test_the_job_has_500_reads_and_200_writes():
