@@ -15,12 +15,19 @@ CALLS = {"`acquire`": "acquire", "`once`": "once", "`acquire` with a limit on `w
 
 
 def column(heading, name):
-    """The cells of that column, by the first cell of their rows."""
+    """The cells of that column in the section's tables, by the first cell of their rows.
+
+    A table may also have the name at the start of a row. Its cells then go by their headings."""
     section = PAGE.read_text("utf-8").partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
-    table = re.search(r"(^\|.*\n)+", section, re.M)[0]
-    names, _, *rows = ([cell.strip() for cell in line.split("|")[1:-1]]
-                       for line in table.splitlines())
-    return {row[0]: row[names.index(name)] for row in rows}
+    cells = {}
+    for table in re.findall(r"(?:^\|.*\n)+", section, re.M):
+        names, _, *rows = ([cell.strip() for cell in line.split("|")[1:-1]]
+                           for line in table.splitlines())
+        if name not in names:
+            names, *rows = zip(names, *rows)
+        cells |= {row[0]: row[names.index(name)] for row in rows}
+    assert cells, heading
+    return cells
 
 
 def calls(table, client):

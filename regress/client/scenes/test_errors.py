@@ -1,4 +1,4 @@
-"""Holds every client, the command and the guide's table to errors.txt."""
+"""Holds every client, the command and the manual's lists to errors.txt."""
 import re
 import subprocess
 
@@ -167,15 +167,15 @@ def states_in(text):
 
 
 @pytest.mark.quick
-def test_the_table_of_the_manual():
+def test_the_lists_of_the_manual():
     page = (variant.TOP / "docs/reference/errors.md").read_text()
-    section = page.partition("## Which errors to retry\n")[2].partition("\n##")[0]
-    rows = {name.split()[0].lower(): states_in(errors)
-            for name, errors in re.findall(r"^\| (\w.*?) \| (.*?) \|", section, re.M)[1:]}
+    section = page.partition("## Which errors to retry\n")[2].partition("\n### After")[0]
+    rows = {kind.split()[0].lower(): states_in(kind.partition("\n- ")[2].partition("\n\n")[0])
+            for kind in section.split("\n### ")[1:]}
     states = {case.kind: {one.state for one in CASES if one.kind == case.kind} - {""}
               for case in CASES}
 
-    assert rows.pop("final") <= states.pop("final")  # it ends with "all others"
+    assert rows.pop("final") <= states.pop("final")  # its last item stands for all others
     assert rows == states
     for kind in "Refused", "Contended":
         assert states_in(re.search(rf"`{kind}` for ([^`.]*)", section)[1]) == {
