@@ -16,9 +16,12 @@ TOP = Path(__file__).resolve().parents[2]
 GENERATED = {f"docs/reference/{client}.md" for client in ("python", "node", "go", "cpp")}
 # As HTML, which MkDocs does not check, because `make docs` adds that folder afterwards.
 JAVADOC = '<a href="../../javadoc/index.html">Javadoc</a>'
+# In a client's reference, a line that sends a reader of the Markdown to the site.
+TO_THE_SITE = re.compile(r"^.*`make docs`.*\n", re.M)
+LONG_CELL = 20  # characters
 LINK = re.compile(r"\]\(([^)#:\s]+)[)#]")
 ERRORS = "docs/reference/errors.md"
-ERROR_ROW = re.compile(r"<tr>(\s*<td>((ZF\d{3}).*?)</td>(.*?)</tr>)", re.S)
+ERROR_ROW = re.compile(r"<tr>(\s*<td[^>]*>((ZF\d{3}).*?)</td>(.*?)</tr>)", re.S)
 PICTURES = (".svg", ".png")
 LONGEST_HIGHLIGHTED = 100_000  # characters; fence.sql would take seconds to build and to show
 # A page's weight in the search, by the first pattern that fits. The search prefers rare words:
@@ -65,11 +68,11 @@ def files_for(path: str, config: Any) -> Iterator[Any]:
         generated = Path(config.extra["references"], place.name)
         if not generated.exists():
             raise PluginError(f"{generated} is missing; `make docs` generates it")
-        yield File.generated(config, path, content=f"{place.read_text('utf-8')}\n"
-                                                   f"{generated.read_text('utf-8')}")
+        text = TO_THE_SITE.sub("", place.read_text("utf-8"))
+        yield File.generated(config, path, content=f"{text}\n{generated.read_text('utf-8')}")
     elif path == "docs/reference/java.md":
-        yield File.generated(config, path,
-                             content=place.read_text("utf-8").replace("Javadoc", JAVADOC, 1))
+        text = TO_THE_SITE.sub("", place.read_text("utf-8"))
+        yield File.generated(config, path, content=text.replace("Javadoc", JAVADOC, 1))
     elif path.endswith((".md", *PICTURES)):
         yield File.generated(config, path, abs_src_path=str(place))
     else:
@@ -114,6 +117,20 @@ def on_page_markdown(markdown: str, page: Any, config: Any, files: Any) -> None:
     page.meta["search"] = {"exclude": isinstance(page.file, Source), "boost": weight}
     if page.file.src_uri == "README.md":  # Its examples need the width.
         page.meta["hide"] = ["toc"]
+
+
+def on_page_content(html: str, page: Any, config: Any, files: Any) -> str:
+    """Keeps a cell with much text about as wide as it is high, or wider. On a phone, a browser
+    would narrow it to its longest word, and CSS cannot tell how long a text is."""
+    def widened(cell: re.Match[str]) -> str:
+        length = len(re.sub("<.*?>", "", cell[1]))
+        style = f' style="min-width: {length ** 0.5 + 1:.0f}em"' if length > LONG_CELL else ""
+        # A connection string may break after an &, and an option may not break at its hyphens.
+        text = cell[1].replace("&amp;", "&amp;<wbr>")
+        text = re.sub(r"<code>(?=--[\w-]+<)", '<code style="white-space: nowrap">', text)
+        return f"<td{style}>{text}</td>"
+
+    return re.sub("<td>(.*?)</td>", widened, html)
 
 
 def on_post_page(output: str, page: Any, config: Any) -> str:

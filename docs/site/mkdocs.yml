@@ -37,6 +37,7 @@ theme:
 markdown_extensions:
   - toc: {permalink: true, toc_depth: 3}
   - pymdownx.highlight:
+      pygments_lang_class: true  # for fence.css
       extend_pygments_lang: [{name: pgsql, lang: postgresql}]
   - pymdownx.superfences: {preserve_tabs: true}
 
@@ -48,17 +49,20 @@ plugins:
 
 nav:
   - Home: README.md
-  - Tutorial: docs/tutorial.md
-  - docs/concepts.md
   - All pages: docs/README.md
-  - In SQL:
+  - The short manual for SQL:
+      - docs/concepts.md
+      - Tutorial: docs/tutorial.md
       - docs/guide/transaction-locks.md
       - docs/guide/oplog.md
       - docs/guide/leases.md
       - docs/guide/protect.md
+      - docs/guide/drivers.md
+      - docs/operations/production.md
+  - More in SQL:
+      - docs/guide/feed.md
       - docs/guide/locks.md
       - docs/guide/shards.md
-      - docs/guide/drivers.md
   - In a program:
       - docs/guide/queues.md
       - docs/guide/scheduled.md
@@ -85,7 +89,6 @@ nav:
   - Production:
       - docs/operations/install.md
       - docs/operations/managed.md
-      - docs/operations/production.md
       - docs/operations/monitoring.md
       - docs/operations/troubleshooting.md
       - docs/operations/privileges.md

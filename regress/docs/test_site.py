@@ -14,17 +14,37 @@ from program import LONGEST, wait_until
 
 SITE = TOP / BUILD / "site"
 PYTHON = TOP / BUILD / "docs-tools/bin/python"
-# By how many pixels a page is wider than a phone.
-OVERFLOW = """
-const [src, done] = arguments;
+PHONE, DESKTOP = 390, 1366
+# Measures a page in a frame of some width, without its scripts, which would double the time.
+LAYOUT = """
+const [src, width, done] = arguments;
 const frame = Object.assign(document.createElement('iframe'),
-                            { src, width: 375, sandbox: 'allow-same-origin' });
+                            { src, width, height: 800, sandbox: 'allow-same-origin' });
 frame.onload = () => {
-  const page = frame.contentDocument.documentElement;
-  done(page.scrollWidth - page.clientWidth);
+  const page = frame.contentDocument;
+  const measure = (element) => {
+    const range = page.createRange();  // a cell itself is as high as its row
+    range.selectNodeContents(element);
+    return { text: element.textContent, hidden: element.scrollWidth - element.clientWidth,
+             width: element.clientWidth, height: range.getBoundingClientRect().height };
+  };
+  const all = (selector) => [...page.querySelectorAll(`article ${selector}`)].map(measure);
+  done({ hidden: page.documentElement.scrollWidth - page.documentElement.clientWidth,
+         tables: all('table'), cells: all('td'), programs: all('pre > code') });
   frame.remove();
 };
 document.body.append(frame);
+"""
+# For the left and the right edge of a screenshot: whether it differs from the background's colour.
+SHADED_EDGES = """
+const [png, done] = arguments;
+const image = Object.assign(new Image(), { src: `data:image/png;base64,${png}` });
+image.onload = () => {
+  const canvas = new OffscreenCanvas(image.width, image.height).getContext('2d');
+  canvas.drawImage(image, 0, 0);
+  const red = (x) => canvas.getImageData(x, 4, 1, 1).data[0];  // above the first row's text
+  done([3, image.width - 4].map((x) => Math.abs(red(x) - red(image.width / 2)) > 30));
+};
 """
 
 pytestmark = [pytest.mark.long, pytest.mark.skipif(
@@ -155,8 +175,7 @@ def test_no_program_on_the_front_page_is_cut_off(browser, site):
 def test_each_topic_has_its_page_among_the_first_three_hits(browser, site):
     topics = {"leader election": "guide/leaders", "FastAPI": "guide/fastapi",
               "Celery": "guide/django", "Prisma": "guide/nestjs", "ShedLock": "guide/spring",
-              "readiness": "guide/leaders", "graceful shutdown": "operations/production",
-              "advisory lock": "guide/transaction-locks"}
+              "readiness": "guide/leaders", "graceful shutdown": "operations/production"}
     browser.get(site)
     hits = {query: [link.get_attribute("href").partition("?")[0].removeprefix(site)
                     for link in search(browser, site, query)[:3]] for query in topics}
@@ -166,6 +185,7 @@ def test_each_topic_has_its_page_among_the_first_three_hits(browser, site):
 
 @pytest.mark.parametrize("query, expected, among_first", [
     ("ZF005", r"docs/reference/errors\.html.*#ZF005$", 1),
+    ("advisory lock", r"docs/guide/transaction-locks\.html", 1),
     ("max_stall", r"docs/guide/stalls\.html", 3),
     ("outbox", r"examples/recipes/.*#.*outbox", 1),
     ("fence_assert", r"docs/reference/\w+\.html.*#fence_assert$", 1)])
@@ -186,10 +206,70 @@ def test_the_java_reference_leads_to_the_javadoc_of_both_jars(site):
         assert f'href="{package}/package-summary.html"' in index.read_text()
 
 
-def test_no_page_is_wider_than_a_phone(browser, site):
-    """Each page is shown in a frame without its scripts, which would double the time."""
+@pytest.mark.parametrize("client", ["python", "node", "go", "java", "cpp"])
+def test_only_the_markdown_of_a_reference_sends_its_reader_to_the_site(site, client):
+    assert "`make docs`" in (TOP / f"docs/reference/{client}.md").read_text("utf-8")
+    page = (SITE / f"docs/reference/{client}.html").read_text("utf-8")
+    assert re.findall(r"make docs|\b[Tt]he site\b|This file", page) == []
+
+
+def layouts(browser, site, width):
+    """The measures of each page."""
     index = json.loads((SITE / "search/search_index.json").read_text())
     pages = {entry["location"].partition("#")[0] for entry in index["docs"]} | {"LICENSE.html"}
+    assert len(pages) > 50
     browser.get(site)
-    assert len(pages) > 50 and [page for page in sorted(pages)
-                                if browser.execute_async_script(OVERFLOW, site + page)] == []
+    return {page: browser.execute_async_script(LAYOUT, site + page, width) for page in pages}
+
+
+def faults(pages, kind, is_faulty):
+    found = [(page, one) for page in sorted(pages) for one in pages[page][kind]]
+    assert found
+    return [(page, " ".join(one["text"].split())[:60]) for page, one in found if is_faulty(one)]
+
+
+def test_no_table_is_cut_off_on_a_desktop(browser, site):
+    assert faults(layouts(browser, site, DESKTOP), "tables", lambda one: one["hidden"]) == []
+
+
+def test_no_page_is_wider_than_a_phone(browser, site):
+    assert [page for page, one in layouts(browser, site, 375).items() if one["hidden"]] == []
+
+
+def test_no_cell_is_a_sliver_or_fills_a_phone(browser, site):
+    """A cell that fails has too much text for a table."""
+    def is_faulty(cell):
+        return cell["height"] > min(1.5 * cell["width"], 250) or cell["width"] > PHONE - 40
+
+    assert faults(layouts(browser, site, PHONE), "cells", is_faulty) == []
+
+
+@pytest.mark.parametrize("width", [PHONE, DESKTOP])
+def test_the_results_on_the_front_page_need_no_scrolling(browser, site, width):
+    browser.get(site)
+    programs = browser.execute_async_script(LAYOUT, site + "index.html", width)["programs"]
+    assert {one["hidden"] for one in programs if "-->" in one["text"]} == {0}
+
+
+@pytest.mark.parametrize("scheme", ["light", "dark"])
+def test_a_shadow_shows_where_a_table_has_more(browser, site, scheme, request):
+    def shaded_edges(scrolled):
+        browser.execute_script("arguments[0].scrollIntoView({block: 'center'});"
+                               "arguments[0].scrollLeft = arguments[1]", table, scrolled)
+        return browser.execute_async_script(SHADED_EDGES, table.screenshot_as_base64)
+
+    def resize(width):
+        """A width of 0 is that of the window."""
+        browser.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", {
+            "width": width, "height": 0, "deviceScaleFactor": 1, "mobile": False})
+
+    request.addfinalizer(lambda: resize(0))
+    browser.get(site + "docs/reference/clients.html")
+    browser.execute_script("document.body.dataset.mdColorScheme = arguments[0]",
+                           {"light": "default", "dark": "slate"}[scheme])
+    table = browser.find_element("css selector", "article table")
+    resize(DESKTOP)
+    assert shaded_edges(0) == [False, False]
+    resize(PHONE)
+    assert [shaded_edges(pixels) for pixels in (0, 100, 9999)] == [
+        [False, True], [True, True], [True, False]]
