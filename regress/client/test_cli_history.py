@@ -29,6 +29,12 @@ def cells(line):
     return [re.split("  +", row) for row in fence(line).splitlines()]
 
 
+def keep_ends_apart():
+    """An end is the sum of two times in whole milliseconds, so ends that are closer can swap."""
+    apart = time.monotonic() + 0.005
+    wait_until(lambda: time.monotonic() > apart)
+
+
 @AND_SQL_EDITION
 def test_a_leader_is_frozen_replaced_and_deposed(run, keys, database, engine):
     frozen = started(run(LOOP, "--label", "web-1", "--lease", LEASE))
@@ -62,6 +68,7 @@ def test_operands_limit_and_labels(keys, database):
     for name, key in (label, "k"), ("7", "k"), (None, "l"):
         keys.take(name, key)
         database.call("fence_depose", "n", key)
+        keep_ends_apart()
     keys.take_and_die("z")
 
     assert [row[1:4] for row in cells("history n")] == [
@@ -118,9 +125,7 @@ def test_the_last_owner_is_named_once(keys, database):
     keys.take("b", "second", "deleted")
     let_age(database, 1.1)  # a shorter ownership is not recorded
     keys.release("first")
-    # An end is the sum of two times in whole milliseconds, so ends that are closer can swap.
-    apart = time.monotonic() + 0.005
-    wait_until(lambda: time.monotonic() > apart)
+    keep_ends_apart()
     keys.release("second", "deleted")
     database.call("oplog_metadata_upsert", "n", "deleted", 9, writer := new_writer())
     database.call("fenced_delete", "n", "deleted", 9, writer)
