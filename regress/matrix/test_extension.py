@@ -57,8 +57,7 @@ def test_every_call_briefly(host, failures, name):
 
 
 @pytest.mark.parametrize("host, name", [
-    *(pytest.param("logical", name,
-                   marks=[WITH_ASSERTIONS] + [pytest.mark.long] * (name != "block"))
+    *(pytest.param("logical", name, marks=WITH_ASSERTIONS if name == "block" else pytest.mark.long)
       for name in CONTEXTS),
     *(pytest.param("replica", name, marks=pytest.mark.long) for name in CONTEXTS)],
     indirect=["host"], scope="module")

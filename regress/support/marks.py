@@ -13,6 +13,7 @@ import pytest
 MARKS = (
     "quick: the first test of a feature, which `make check` runs",
     "long(part=None, but=None): only `make check-all` runs it",
+    "spare: no part runs it, but a mutant may, and so does pytest if it is given no part",
     "every_build: also with assertions, and on PostgreSQL 18",
     "newest(also=None): on the newest libraries; check-all repeats it on 'debian' or 'oldest'",
     # The other marks describe a test.
@@ -37,9 +38,12 @@ ONLY_DEBIANS_SERVER = (
     "pg/tools/test_maintenance.py", "portable/neighbours/",
     "portable/test_install.py::test_the_dump_of_a_release*0.2.0",
     "*/test_doctor.py::test_setting_that_takes_a_restart")
+# Another server would add nothing to these: the long rounds, and the cases that use only SQLite.
+ON_ONE_SERVER = ("conformance/differential/*[[-]long[]-]", "conformance/*[[-]sqlite]",
+                 "conformance/shard/*_in_utf_16_", "pg/diagnose/*::test_sqlite_")
 # These parts read only the files that name their marks. Collecting all would take each worker
 # 12 s, and the other builds lack some of what the other files import.
-WORDS = {"quick": r"\bquick\b", "mutants": "mutants", "pg19": "pg19", "majors": "majors",
+WORDS = {"quick": r"\bquick\b", "mutants": "mutants", "pg19": "pg19",
          **dict.fromkeys(("asserts", "pg18"), "every_build|needs_server"),
          **dict.fromkeys(("newest", "oldest"), r"mark\.newest")}
 SUITES = Path(__file__).parents[1]
@@ -50,7 +54,7 @@ def is_in(name: str, patterns: tuple[str, ...]) -> bool:
 
 
 def is_repeated_on_other_servers(name: str) -> bool:
-    return is_in(name, SERVER_SUITES) and not is_in(name, ONLY_DEBIANS_SERVER)
+    return is_in(name, SERVER_SUITES) and not is_in(name, ONLY_DEBIANS_SERVER + ON_ONE_SERVER)
 
 
 def builds_of(item: pytest.Item) -> tuple[set[str], set[str]]:
@@ -81,6 +85,8 @@ def has_parameter(item: pytest.Item, parameter: str) -> bool:
 
 def parts_of(item: pytest.Item) -> set[str]:
     """The mark long wins over quick, wherever each stands."""
+    if item.get_closest_marker("spare"):
+        return set()
     long = [mark for mark in item.iter_markers("long")
             if "but" not in mark.kwargs or not has_parameter(item, mark.kwargs["but"])]
     if named := {part for mark in long for part in mark.args}:

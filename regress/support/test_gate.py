@@ -1,11 +1,14 @@
 """What the gate and `make check-all` must not leave out. The tests of the mutants require the same
 for their witnesses."""
+import itertools
 import re
 import sys
 
 import gate
 import pytest
 import release
+from client.scenes import cast
+from client.scenes.scene_stage import ENGINES, rotation
 from commands import make_variable, run
 from pgserver import TOP
 
@@ -45,6 +48,18 @@ def test_check_all_runs_every_part_that_has_a_test():
     """The part majors runs the tests of PostgreSQL 18 on other servers."""
     assert ({part for part, _ in gate.collect(".")} | {"majors"}
             == {*make_variable("GATE"), *make_variable("BEYOND_THE_GATE")})
+
+
+def test_a_scene_meets_every_client_and_every_engine():
+    for count, name in itertools.product(range(1, len(cast.HAS) + 1), "abcdefgh"):
+        for clients in itertools.combinations(cast.HAS, count):
+            played = [(client, engine) for client, engine, marks in rotation(name, clients, ENGINES)
+                      if pytest.mark.spare not in marks]
+            assert {engine for _, engine in played} >= {"postgresql", "sql"}, (name, clients)
+            for client in clients:
+                engines = {engine for one, engine in played if one == client}
+                assert engines - {"sqlite"} and ("sqlite" in engines) == (
+                    "sqlite" in cast.HAS[client])
 
 
 @pytest.mark.quick

@@ -15,16 +15,14 @@ ALL = set(PARTS)
 # Those with SQLite come first, so that a rotation over them meets all three engines.
 HAS = {"python": ALL, "node": ALL, "cpp": ALL - {"fleets"}, "go": ALL,
        "python_async": ALL - {"sqlite"}, "go_pq": ALL - {"sqlite"}, "go_pgx4": ALL,
-       "go_pool": ALL - {"sqlite"},
-       "minimal": set(),  # Python's actor, to show that the marked scenes need no more
-       "java": set()}
+       "go_pool": ALL - {"sqlite"}, "java": set()}
 # asyncio runs the same coroutines as the threaded client. These scenes test what differs.
 SCENES_OF_ASYNCIO = "test_stalls", "test_fleet_shards", "test_ownership", "test_errors"
 # For `make check`, which builds neither better-sqlite3 nor Go's race detector.
 QUICK = {"python": "sqlite", "python_async": "sql", "node": "postgresql", "cpp": "postgresql",
          "go_pq": "sql"}
 # A thread of Python cannot be interrupted by another one.
-WITHOUT_CANCEL = {"python", "minimal"}
+WITHOUT_CANCEL = {"python"}
 # `go` has the newest drivers, `go_pool` pgx 5's OpenDBFromPool, and the others Debian's drivers.
 PGX = {"go", "go_pgx4", "go_pool"}
 GO = {*PGX, "go_pq"}
@@ -32,7 +30,7 @@ GO = {*PGX, "go_pq"}
 
 def out_of_rotation(module):
     """The clients with which only `make check-all` runs that module's scenes."""
-    always = {"go_pq", "go_pgx4", "go_pool", "minimal"}
+    always = {"go_pq", "go_pgx4", "go_pool"}
     return always if module in SCENES_OF_ASYNCIO else always | {"python_async"}
 
 

@@ -25,28 +25,44 @@ EVICTS = pytest.mark.expects_in_log("fence terminated process")  # on the SQL ed
 minimal = pytest.mark.minimal  # below `plays`: a scene that every client must pass
 
 
+def rotation(name, clients, engines):
+    """Yields each client with each engine that it has, and that pair's marks. A client has one
+    engine without a mark. Its other PostgreSQL edition is spare, if another client plays on it."""
+    editions = [one for one in engines if one != "sqlite"]
+    rows = []
+    for turn, client in enumerate(clients, zlib.crc32(name.encode())):
+        own = engines if "sqlite" in cast.HAS[client] else editions
+        if own:
+            first = own[turn % len(own)]
+            edition = editions[turn % len(editions)] if editions and first == "sqlite" else first
+            rows.append((client, own, first, edition))
+    played = {edition for *_, edition in rows} - {"sqlite"}
+    for client, own, first, edition in rows:
+        for engine in own:
+            is_spare = engine != edition and engine in played
+            yield client, engine, [] if engine == first else [
+                pytest.mark.spare if is_spare else pytest.mark.long]
+
+
 def plays(*engines, long=False, without=(), first=None, also=()):
     """Runs a scene with every client on these engines. The engines rotate among the clients, so
-    that the gate has each client once and meets every engine. The other pairs are long.
+    that the gate has each client once and meets every engine. `make check-all` adds the pairs with
+    which each client has SQLite and one PostgreSQL edition.
 
-    long: all pairs are long. first: a mark for the pairs of cast.QUICK. also: second drivers that
-    join the rotation, or a minimal client that has this optional rule."""
+    long: no pair is in the gate. first: a mark for the pairs of cast.QUICK. also: second drivers
+    that join the rotation, or a minimal client that has this optional rule."""
     def decorate(scene):
         resting = cast.out_of_rotation(scene.__module__.rpartition(".")[2]) - set(also)
         for_all = minimal.mark in getattr(scene, "pytestmark", [])
         clients = [client for client, parts in cast.HAS.items()
                    if client not in without and (parts or for_all or client in also)]
-        turns, cases = itertools.count(zlib.crc32(scene.__name__.encode())), []
-        for client in clients:
-            own = [one for one in engines if one != "sqlite" or one in cast.HAS[client]]
-            turn = next(turns)
-            for engine in own:
-                marks = [EVICTS]
-                if first and cast.QUICK.get(client) == engine:
-                    marks.append(first)
-                elif long or client in resting or engine != own[turn % len(own)]:
-                    marks.append(pytest.mark.long)
-                cases.append(pytest.param(client, engine, marks=marks))
+        cases = []
+        for client, engine, marks in rotation(scene.__name__, clients, engines):
+            if first and cast.QUICK.get(client) == engine:
+                marks = [first]
+            elif long or client in resting:
+                marks.append(pytest.mark.long)
+            cases.append(pytest.param(client, engine, marks=[EVICTS, *marks]))
         return pytest.mark.parametrize("client, engine", cases)(scene)
     return decorate
 

@@ -72,7 +72,7 @@ def test_failed_connections(client, own, start):
                     not waits and order.reply()[0] == "error"):
                 wrong.append(f"{shape}: {case}: {actor.said()}")
             # These are slow to start, and a `lead` that has failed leaves nothing behind.
-            if not waits and client in ("python", "minimal", "node", "java"):
+            if not waits and client in ("python", "node", "java"):
                 idle[str(address)] = actor
             else:
                 actor.program.kill()
