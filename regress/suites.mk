@@ -102,9 +102,12 @@ suites = $(or $(FENCE_TEST_FOLDER),$(addprefix regress/,$(1)),$(EVERY_SUITE))
 
 # Each part can run alone, in a fresh clone. The hosted workflow runs them side by side.
 GATE := quick tidy asserts asan newest pg18 main
-COMBINATIONS := long-main long-scenes long-newest long-oldest long-asserts long-pg18
-BEYOND_THE_GATE := long-tidy $(COMBINATIONS) long-asan majors pg19 mutants races ha platforms threads model fuzz packages
+COMBINATIONS := long-asserts long-main long-newest long-oldest long-pg18 long-scenes
+# `make check-all` keeps this order. A new environment is likeliest to show a fault, so those come first.
+BEYOND_THE_GATE := pg19 platforms packages majors threads fuzz ha races model long-tidy long-asan $(COMBINATIONS) mutants
 TEST_PARTS := $(GATE) $(BEYOND_THE_GATE) valgrind
+# support/check-all runs these itself. They need a server with Citus, or root and an empty Debian.
+ELSEWHERE := citus fresh-sid fresh-trixie fresh-bookworm
 PART :=
 # $(call chosen,DEFAULT): the parts that PART names.
 chosen = $(patsubst combinations,$(COMBINATIONS),$(or $(PART),$(1)))
@@ -121,8 +124,8 @@ check: part-quick  ## the tests marked quick; 5 min. make lint runs the linters
 
 ## .ci/run: the gate: every test that is not marked long; about an hour
 
-check-all:  ## for a release: all tests, or those of PART=...; hours
-	@.ci/run $(call chosen,$(GATE) $(BEYOND_THE_GATE))
+check-all:  ## for a release: the parts that regress/checked.tsv lacks, or those of PART=...; hours
+	@regress/support/check-all '$(ELSEWHERE) $(GATE) $(BEYOND_THE_GATE)' $(call chosen,)
 
 ## check-FOLDER: the share of regress/FOLDER in the gate, or in PART=...
 
@@ -161,7 +164,7 @@ part-long-newest: all-built newest-libraries
 ifndef FENCE_TEST_FOLDER
 	@$(call pytest,others) --part=quick --part=main --part=long-main -m 'not newest' regress/client/python \
 	  $(patsubst %,regress/docs/test_%.py,readme guides tutorial sqlite_documents examples_actors examples_outside_store)
-	@$(call pytest,scenes) -n 8 --dist load -k python regress/client/scenes
+	@$(call pytest,scenes) --part=quick --part=main -n 8 --dist load -k python regress/client/scenes
 endif
 
 part-long-oldest: private PYTHON := $(BUILD)/oldest-frameworks/bin/python3
@@ -174,14 +177,17 @@ part-long-oldest: built
 MAJORS ?= 16 17
 part-pg18 part-long-pg18: override MAJORS := 18
 part-pg19: override MAJORS := 19
-part-majors part-pg19: REPEATED := pg18 long-pg18
+# The parts whose tests each of these runs.
+part-pg18 part-majors: SELECTED := pg18
+part-long-pg18: SELECTED := long-pg18
+part-pg19: SELECTED := pg19 pg18 long-pg18
 part-pg18 part-long-pg18 part-majors part-pg19: built
 	@scripts/deps majors $(MAJORS)
 	@export FENCE_OLD_BUILD=$(BUILD) FENCE_OLD_PG_CONFIG='$(PG_CONFIG)'; status=0; \
 	for major in $(MAJORS); do \
 	  export BUILD=$(BUILD)/pg$$major PG_CONFIG=$(abspath $(BUILD))/pg$$major/postgresql/bin/pg_config; \
 	  $(QUIETLY) BUILD=$$BUILD PG_CONFIG=$$PG_CONFIG CORE_OBJ='$(CORE_OBJ)' CXXFLAGS='-O1 -g0' pg sql-edition && \
-	  $(call pytest,pg$$major) -n 4 $(addprefix --part=,$(THIS_PART) $(REPEATED)) $(call suites) || status=1; \
+	  $(call pytest,pg$$major) -n 4 $(addprefix --part=,$(SELECTED)) $(call suites) || status=1; \
 	done; exit $$status
 
 # The extension has UBSan here. A server that was not built for AddressSanitizer does not start under it.
