@@ -124,7 +124,7 @@ check: part-quick  ## the tests marked quick; 5 min. make lint runs the linters
 
 ## .ci/run: the gate: every test that is not marked long; about an hour
 
-check-all:  ## for a release: the parts that regress/checked.tsv lacks, or those of PART=...; hours
+check-all:  ## for a release: all tests, or PART=...; resumes; takes hours
 	@regress/support/check-all '$(ELSEWHERE) $(GATE) $(BEYOND_THE_GATE)' $(call chosen,)
 
 ## check-FOLDER: the share of regress/FOLDER in the gate, or in PART=...

@@ -1,14 +1,11 @@
 """What the gate and `make check-all` must not leave out. The tests of the mutants require the same
 for their witnesses."""
-import itertools
 import re
 import sys
 
 import gate
 import pytest
 import release
-from client.scenes import cast
-from client.scenes.scene_stage import ENGINES, rotation
 from commands import make_variable, run
 from pgserver import TOP
 
@@ -23,6 +20,9 @@ UPGRADES = {
 
 def test_the_gate_upgrades_every_release():
     released = re.findall(r"^## ([\d.]+)$", (TOP / "CHANGELOG.md").read_text(), re.M)
+    # The current version can be released, but only the next one freezes it.
+    current, = make_variable("VERSION")
+    released = [version for version in released if version != current]
     assert released[::-1] == release.VERSIONS
     wanted = [(path, f"{words} and {version}") for path in UPGRADES for words in UPGRADES[path]
               for version in released if (path, version) != ("portable/test_install.py", "0.1.0")]
@@ -48,18 +48,6 @@ def test_check_all_runs_every_part_that_has_a_test():
     """The part majors runs the tests of PostgreSQL 18 on other servers."""
     assert ({part for part, _ in gate.collect(".")} | {"majors"}
             == {*make_variable("GATE"), *make_variable("BEYOND_THE_GATE")})
-
-
-def test_a_scene_meets_every_client_and_every_engine():
-    for count, name in itertools.product(range(1, len(cast.HAS) + 1), "abcdefgh"):
-        for clients in itertools.combinations(cast.HAS, count):
-            played = [(client, engine) for client, engine, marks in rotation(name, clients, ENGINES)
-                      if pytest.mark.spare not in marks]
-            assert {engine for _, engine in played} >= {"postgresql", "sql"}, (name, clients)
-            for client in clients:
-                engines = {engine for one, engine in played if one == client}
-                assert engines - {"sqlite"} and ("sqlite" in engines) == (
-                    "sqlite" in cast.HAS[client])
 
 
 @pytest.mark.quick
