@@ -10,7 +10,7 @@ from program import wait_until
 
 pytestmark = pytest.mark.quick
 COUNT = "3 passed, 0 failed, 1 skipped"
-PART = f'#!/bin/sh\necho "$1 $CI" >>build/ran; echo {COUNT}; [ ! -e build/$1 ] || . build/$1\n'
+PART = f"#!/bin/sh\necho ${{CI:+$1}} >>build/ran; echo {COUNT}; [ ! -e build/$1 ] || . build/$1\n"
 
 
 class Checkout:
@@ -48,7 +48,7 @@ class Checkout:
         script = self.start(*parts, **variables)
         self.said = script.communicate(timeout=60)[0]
         assert script.returncode == status, self.said
-        return (self.top / "build/ran").read_text().replace(" 1", "").split()
+        return (self.top / "build/ran").read_text().split()
 
     def record(self):
         lines = (self.top / "regress/checked.tsv").read_text().splitlines()
