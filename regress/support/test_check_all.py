@@ -83,7 +83,9 @@ def test_an_interrupted_part_has_not_passed(checkout, number):
     pause = checkout.write("build/b", "touch build/paused; sleep 60")
     with checkout.start("b", "citus") as script:
         wait_until((checkout.top / "build/paused").exists)
+        assert checkout.check(status=2) == [] and "another run" in checkout.said
         os.killpg(script.pid, number)
+        script.communicate(timeout=60)
     assert checkout.results() == ["passed", "interrupted", "not run"]
 
     pause.unlink()
@@ -100,12 +102,18 @@ def test_a_change_to_the_product_voids_the_results(checkout, file):
     checkout.commit(file)
     checkout.check("b")
     assert checkout.results() == ["void", "passed", "void"]
-    assert checkout.check() == ["a", "citus"]
+    checkout.git("revert", "--no-edit", "HEAD")
+    assert checkout.check() == ["b"]
+    checkout.commit(file)
+    assert checkout.check() == ["a", "b", "citus"]
 
 
 def test_only_a_commit_and_whole_parts_are_checked(checkout):
     assert checkout.check("c", status=2) == [] and "a b citus" in checkout.said
     assert checkout.check(status=2, PYTEST_FLAGS="-k one") == [] and ".ci/run" in checkout.said
+    shallow = checkout.write(".git/shallow", checkout.git("rev-parse", "HEAD"))
+    assert checkout.check(status=2) == [] and "whole history" in checkout.said
+    shallow.unlink()
     checkout.write("build/a", "touch docs.md")
     assert checkout.check(status=2) == ["a"] and checkout.results()[0] == "interrupted"
     assert checkout.check(status=2) == [] and "docs.md" in checkout.said
