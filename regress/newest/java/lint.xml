@@ -12,7 +12,7 @@
   <packaging>pom</packaging>
 
   <properties>
-    <error-prone.version>2.54.0</error-prone.version>
+    <error-prone.version>2.53.0</error-prone.version>
     <format.version>1.37.0</format.version>
     <nullaway.version>0.14.4</nullaway.version>
   </properties>
