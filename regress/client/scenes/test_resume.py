@@ -6,7 +6,7 @@ import pytest
 from client.scenes.fleet_stage import NEVER, Fleet, held_by
 from client.scenes.scene_stage import IN_JAVA, SHORT, STEADY, holds_for, minimal, plays, stage_on
 from databases import answer, open_database
-from program import wait_until
+from program import LONGEST, wait_until
 
 ON_POSTGRESQL = plays("postgresql", "sql", without={"cpp"})
 LONG = plays("postgresql", "sql", without={"cpp"}, long=True)
@@ -22,12 +22,12 @@ def failover_wait_runs(stage, key="new"):
     return not tried["owned"]
 
 
-def write_again(stage, epochs):
+def write_again(stage, epochs, seconds=LONGEST):
     """Waits for a row of each key above its epoch in `epochs`, and returns the new ones."""
     def written():
         found = dict(stage.database.rows("SELECT key, max(epoch) FROM work GROUP BY key"))
         return all(found.get(key, 0) > epoch for key, epoch in epochs.items()) and found
-    return wait_until(written)
+    return wait_until(written, seconds)
 
 
 def has_no_owner(stage, key="k"):
@@ -110,18 +110,24 @@ def test_a_leader_that_sends_nothing_and_idle_shards_resume(stage):
     assert failover_wait_runs(stage)
 
 
+# In Node, a COMMIT waits a whole lease for its answer, and the key is not taken again before then.
+@pytest.mark.parametrize("hang, seconds", [("stuck", LONGEST), ("inside", 45)],
+                         ids=["before BEGIN", "before COMMIT"])
 @LONG
-def test_they_resume_if_the_old_connections_fall_silent(stage_with_standby):
+def test_they_resume_if_the_old_connections_fall_silent(stage_with_standby, hang, seconds):
     stage = stage_with_standby
     port, proxy = stage.proxy()
     leader = stage.actor("b", 30000, port=port)
-    Fleet(stage, 2).alone("write", lease=30000, port=port)
+    member = Fleet(stage, 2).alone("write", lease=30000, port=port)
     leader.lead("k")
     epochs = write_again(stage, dict.fromkeys("k01", 0))
+    hangs = leader.hang(f"k {hang}"), member.hang(f"0 {hang}"), member.hang(f"1 {hang}")
     proxy("silence")
+    for one in hangs:
+        one.go()
     stage.fail_over()
 
-    write_again(stage, epochs)
+    write_again(stage, epochs, seconds)
     assert failover_wait_runs(stage)
 
 
