@@ -15,9 +15,9 @@ def record_lock(server, scene):
 
 
 @pytest.fixture(name="home")
-def home_of_its_own(server):
+def home_of_its_own(server, installs_anew):
     """A Scene in a database that has no other user."""
-    database = Database(server)
+    database = Database(server, installs_anew)
     make_table(database)
     scene = Scene(database)
     yield scene
