@@ -245,10 +245,10 @@ def test_a_release_wakes_the_next_waiter_and_so_does_a_release_during_a_poll(sta
             holds_for(5, lambda: not waiter.reply())
         a.proxy(f"hold-answer {ME}")
         wait_until(lambda: a.proxy("withheld"))
-        if during:
+        if overtakes:  # The server shows the release before the client has woken its waiter.
+            a.ask(f"release {key}")
+        elif during:
             a.queue(f"release {key}")
-        if overtakes:
-            a.await_line(key, ME)
         began = time.monotonic()
         a.proxy("free")
         if not during:
