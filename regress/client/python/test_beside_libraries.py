@@ -170,13 +170,17 @@ with session.every("app", "a", 1, work):
 
 # uWSGI imports this in its master, and then forks without telling Python.
 WSGI = """
-import atexit, os, time, fencedb, psycopg
+import atexit, os, threading, time, fencedb, psycopg
+# Python 3.14 lists a thread that waits for a lock on that thread's stack, and such a fork leaves it
+# listed. The worker could crash if it reused the stack, so the master's are too small for reuse.
+threading.stack_size(2**20)
 session = fencedb.Session(lambda: psycopg.connect(os.environ["DSN"]), lease="1h")
 held = session.acquire("app", "master")
 leader = session.leader("app", "leader").start()
 # A thread that waits for Python's global lock during such a fork would hang the child.
 while not (leader.is_leader and session._state.renewal.sleepers):
     time.sleep(0.01)
+threading.stack_size(0)
 
 def acquire():
     with session.acquire("app", os.getpid(), wait=0):
