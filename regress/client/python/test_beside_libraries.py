@@ -171,8 +171,9 @@ with session.every("app", "a", 1, work):
 # uWSGI imports this in its master, and then forks without telling Python.
 WSGI = """
 import atexit, os, threading, time, fencedb, psycopg
-# Python 3.14 lists a thread that waits for a lock on that thread's stack, and such a fork leaves it
-# listed. The worker could crash if it reused the stack, so the master's are too small for reuse.
+# Python 3.14 keeps a list of the threads that wait for locks, and each entry is on its thread's
+# stack. Such a fork does not clear that list, so the worker could crash if a new thread reused one
+# of those stacks. The master's threads therefore get stacks that are too small to be reused.
 threading.stack_size(2**20)
 session = fencedb.Session(lambda: psycopg.connect(os.environ["DSN"]), lease="1h")
 held = session.acquire("app", "master")
