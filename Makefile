@@ -7,7 +7,7 @@
 #   make BUILD=build/x FAILPOINTS=1 sqlite         can be killed at named points
 #   make BUILD=build/x CROSS_COMPILE=aarch64-linux-gnu- sqlite   for another platform
 
-VERSION := 0.9.0
+VERSION := 0.10.0
 BUILD := build
 WITHOUT :=
 FAILPOINTS :=
@@ -237,7 +237,7 @@ sql-edition: $(BUILD)/fence.sql  ## build the SQL edition from sql/ as build/fen
 
 # What scripts/expand-sql reads.
 SQL_SOURCES := $(wildcard scripts/expand-sql*) Makefile $(call under,core pg_ext,*.cc) $(call under,core,*.h) \
-  $(call under,sql/portable sql/pg migrations/portable migrations/pg,*.sql)
+  migrations/portable/changed.txt $(call under,sql/portable sql/pg migrations/portable migrations/pg,*.sql)
 $(BUILD)/fence.sql: $(SQL_SOURCES)
 	@mkdir -p $(@D)
 	scripts/expand-sql sql/portable/install.sql > $@

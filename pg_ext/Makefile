@@ -14,21 +14,19 @@ HERE := $(dir $(SELF))
 # The PGXS of a server that was built inside its sources does not set it.
 VPATH = $(HERE)
 STORED := $(notdir $(wildcard $(FENCE_ROOT)/migrations/pg/*.sql))
-# Each release gets a script that leads directly to this version. The server prefers it to the steps.
-RELEASES := $(shell printf '%s\n' $(STORED) | sed -n 's/^fence--\(.*\)--.*/\1/p')
-UPDATES := $(RELEASES:%=fence--%--$(FENCE_VERSION).sql)
-MIGRATIONS := $(filter-out $(UPDATES),$(STORED))
+STEPS := $(shell printf '%s\n' $(STORED) | grep -e '--.*--')
+# The steps are not installed. Each release gets one script, which leads directly to this version.
+UPDATES := $(shell printf '%s\n' $(STEPS) | sed 's/--[^-]*$$/--$(FENCE_VERSION).sql/')
+# The last release's script, and the move from the SQL edition.
+MIGRATIONS := $(filter-out $(STEPS),$(STORED))
 SCRIPT := fence--$(FENCE_VERSION).sql
-# Each release is installed by its own script. The server could make it from the first script and
-# the steps, but the default privileges of the installing role would then apply to Fence's objects.
-UNPACKED := $(filter-out $(STORED),$(RELEASES:%=fence--%.sql))
 
 $(if $(shell grep -Fx "default_version = '$(FENCE_VERSION)'" $(HERE)fence.control),,\
   $(error the version in fence.control is not $(FENCE_VERSION)))
 
 MODULE_big = fence
 EXTENSION = fence
-DATA_built = $(SCRIPT) $(MIGRATIONS) $(UPDATES) $(UNPACKED)
+DATA_built = $(SCRIPT) $(MIGRATIONS) $(UPDATES)
 OWN_OBJS := $(patsubst $(HERE)%.cc,%.o,$(sort $(shell find $(HERE) -name '*.cc')))
 OBJS = $(OWN_OBJS) $(FENCE_CORE)
 
@@ -99,8 +97,11 @@ $(MIGRATIONS): $(SQL_SOURCES)
 $(UPDATES): fence--%--$(FENCE_VERSION).sql: $(SQL_SOURCES)
 	$(FENCE_ROOT)/scripts/expand-sql sql/pg/update.sql '$(FENCE_WITHOUT)' $* >$@
 
-$(UNPACKED): fence--%.sql: $(TESTS)/fixtures/%.sql.gz
-	gzip -dc $< >$@
+# The scripts that an earlier release has installed would go on offering its older versions.
+install: remove-earlier-scripts
+remove-earlier-scripts: installdirs
+	find '$(DESTDIR)$(datadir)/extension' -name 'fence--*.sql' $(DATA_built:%=! -name %) -delete
+.PHONY: remove-earlier-scripts
 
 # Beside the rest, for those who copy the extension by hand.
 all: $(CURDIR)/fence.control

@@ -1,6 +1,13 @@
 # The directives that only the SQL edition has; expand-sql.awk lists them. This file comes first, so
 # that the other's rules see none of the edition's sources.
 
+BEGIN { first_edition = "0.2.0" }
+
+FILENAME == "migrations/portable/changed.txt" {
+  if ($0 !~ /^#/) changed_in[substr($0, length($1) + 2)] = $1
+  next
+}
+
 # The types of a function's input arguments, after its name.
 function signature_of(header,    name, arguments, count, i, types) {
   gsub(/'[^']*'/, "", header)
@@ -38,51 +45,25 @@ has_marks {
 
 FILENAME ~ /^sql\/portable\// { next }
 
-# What identifies a statement across releases. CREATE cannot change a table or type, so only its
-# name counts, and migrations/portable/before.sql makes the change.
-function identity(statement) {
-  sub(/^CREATE OR REPLACE /, "CREATE ", statement)
-  return statement ~ /^CREATE (UNLOGGED )?(TABLE|TYPE) / ? object_of(statement) : essence(statement)
+# The releases from this one to the last, with commas between them.
+function releases_from(release,    later) {
+  later = release_after(release)
+  return later == version ? release : release "," releases_from(later)
 }
 
-# The last release's script also describes the earlier ones. Its guards say in which release each
-# statement last changed, and it lists the releases that it upgrades.
-function read_last_release(    line, sql, recent, last_release, statements, before, count, i,
-                           since) {
-  if (releases) return
-  while ((getline line < last_script) > 0) {
-    if (line ~ /^IF installed <> ALL /) releases = inside_braces(line)
-    recent = recent line "\n"
-    if (length(recent) > 8000) { sql = sql recent; recent = "" }
-  }
-  close(last_script)
-  if (!releases) fail("migrations/portable must have the script of exactly one release")
-  last_release = last_script
-  gsub(/.*fence-|[.]sql$/, "", last_release)
-  if (last_release != version) releases = releases "," last_release
-  count = split_statements(sql recent, "^(CREATE|COMMENT|ALTER) ", statements, before)
-  for (i = 1; i <= count; i++) {
-    if (match(before[i], /IF old_version < '[{][0-9,]+[}]' THEN\n(--[^\n]*\n)*$/))
-      since = inside_braces(substr(before[i], RSTART))
-    unchanged_since[identity(statements[i])] = since
-  }
-}
-
-function inside_braces(text,    part) {
-  split(text, part, /[{}]/)
-  return part[2]
+function last_changed(statement,    name) {
+  name = statement ~ /^ALTER / ? substr(statement, 1, index(statement, "\n") - 1) : object_of(statement)
+  return name in changed_in ? changed_in[name] : first_edition
 }
 
 # Functions and comments are always replaced. Replacing anything else waits for its users, so such
 # a statement runs only in a database that predates the release since which it has been unchanged.
 function layer(path,    statements, before, count, i, since, guard, sql, recent) {
-  read_last_release()
   count = split_statements(expand(path), "^(CREATE|COMMENT|ALTER) ", statements, before)
   for (i = 1; i <= count + 1; i++) {
     since = ""
     if (i <= count && statements[i] !~ /^(CREATE FUNCTION|COMMENT) /) {
-      since = unchanged_since[identity(statements[i])]
-      if (!since) since = version
+      since = last_changed(statements[i])
       gsub(/[.]/, ",", since)
     }
     # What stands between the statements, such as a DO block, always runs.

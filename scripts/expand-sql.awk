@@ -76,10 +76,7 @@ function define(name, text) {
 
 function expand_name(name,    text, code, i, c, quoted, count, sql) {
   if (name == "VERSION") return version
-  if (name == "RELEASES") {
-    read_last_release()
-    return releases
-  }
+  if (name == "RELEASES") return releases_from(first_edition)
   if (!(name in definition) || repeated[name]) fail("no single definition is named " name)
   text = definition[name]
   if (text !~ /Code::/) return text
@@ -168,16 +165,21 @@ function changes(old_path, new_path,    old, new, count, i, released, object, sq
   return sql
 }
 
+# The names of the steps give the order of the releases, so no versions are compared.
+function release_after(release) {
+  if (!match(steps, "," release "--[^,]+")) fail("no step starts at release " release)
+  return substr(steps, RSTART + length(release) + 3, RLENGTH - length(release) - 3)
+}
+
 # Each definition has its own EXECUTE, because the server quotes the whole string in an error.
 function steps_from(release,    step, sql, statements, before, count, i) {
   if (release == version) return ""
-  if (!match(steps, "," release "--[^,]+")) fail("no step starts at release " release)
-  step = substr(steps, RSTART + 1, RLENGTH - 1)
+  step = release "--" release_after(release)
   count = split_statements(expand("migrations/pg/fence--" step ".sql"), "^(CREATE|COMMENT) ",
                            statements, before)
   sub(/^\\echo[^\n]*/, "-- " step, before[1])
   for (i = 1; i <= count + 1; i++) sql = sql "EXECUTE $step$\n" before[i] statements[i] "$step$;\n"
-  return sql steps_from(substr(step, length(release) + 3))
+  return sql steps_from(release_after(release))
 }
 
 # Breaks a generated line at 100 columns, after a comma if it can. SQL joins the pieces of a string

@@ -23,5 +23,5 @@ ELSIF old_version = '{0,3,0}' THEN
     '');
 END IF;
 IF EXISTS (SELECT FROM fence_internal.keyless_tables()) THEN
-\ir ../pg/add-primary-keys.sql
+\ir add-primary-keys.sql
 END IF;

@@ -2,6 +2,7 @@
 from typing import Any, Optional
 
 from pgserver import USER
+from release import create_extension
 from sql_edition import INSTALLER, SqlServer, released_script
 
 
@@ -17,7 +18,7 @@ class Installation:
 
     def install(self, version: Optional[str] = None) -> None:
         if self.edition == "extension":
-            self.run(USER, "CREATE EXTENSION fence" + (f" VERSION '{version}'" if version else ""))
+            self.run(USER, create_extension(self.server, version))
         else:
             script = released_script(version) if version else self.server.script
             self.run(INSTALLER, script.read_text())

@@ -5,6 +5,7 @@ usage: PYTHONPATH=scripts release.py VERSION BUILD
 BUILD is a build of that release, made by `make all sql-edition`. See migrations/README.md.
 """
 import contextlib
+import gzip
 import itertools
 import json
 import lzma
@@ -24,7 +25,10 @@ from sql_edition import INSTALLER, SqlServer
 
 PG, SQLITE, CLIENT, PORTABLE = (TOP / f"regress/{suite}/fixtures"
                                 for suite in ("pg", "sqlite", "client", "portable"))
-VERSIONS = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"]
+VERSIONS = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"]
+LAST = VERSIONS[-1]
+# These releases have today's formats, so Fence serves their data before its upgrade too.
+SERVED = VERSIONS[VERSIONS.index("0.4.0"):]
 # A cluster's archive takes 3 MB, so a release gets one only if its format differs from this one.
 ARCHIVED_FORMAT = "4"
 A, B = "aaaaaaaa-0000-4000-8000-000000000001", "bbbbbbbb-0000-4000-8000-000000000002"
@@ -84,6 +88,24 @@ def unpack_dump(folder: Path, version: str, into: Path) -> Path:
 
 def store_dump(folder: Path, version: str, dump: bytes) -> None:
     (folder / f"{version}.dump.xz").write_bytes(lzma.compress(dump))
+
+
+def create_extension(server: Server, version: str | None) -> str:
+    """Returns the statement that installs this release, or today's version for None.
+
+    The package installs only the last release, so this gives the server the scripts of the others,
+    and the steps between them."""
+    if version is None:
+        return "CREATE EXTENSION fence"
+    folder = server.own["sharedir"] / "extension"
+    scripts = {f"fence--{path.stem}": gzip.decompress(path.read_bytes())
+               for path in PG.glob("*.sql.gz")}
+    for step in map("fence--{0[0]}--{0[1]}.sql".format, itertools.pairwise(VERSIONS)):
+        scripts[step] = (TOP / "migrations/pg" / step).read_bytes()
+    for name in scripts.keys() - {path.name for path in folder.iterdir()}:
+        (folder / name).write_bytes(scripts[name])
+        (folder / name).chmod(0o644)
+    return f"CREATE EXTENSION fence VERSION '{version}'"
 
 
 def archived(version: str) -> str:
@@ -149,7 +171,7 @@ def write_portable(version: str, build: Path, folder: Path = PORTABLE) -> None:
     """The dump has the functions too, so it needs no script to restore."""
     with SqlServer(build=build) as server:
         server.sql("CREATE ROLE auditor")
-        server.psql(INSTALLER, *state_files(PORTABLE, VERSIONS[-1]))
+        server.psql(INSTALLER, *state_files(PORTABLE, LAST))
         with psycopg.connect(server.dsn(), options="-c search_path=public,fence") as connection:
             record(folder, version, answers(connection, PORTABLE_QUERIES + LATER_QUERIES))
         write_dump(server, folder, version)
@@ -195,7 +217,7 @@ def write_sqlite(version: str, build: Path) -> None:
 
 
 def main(version: str, build: Path) -> None:
-    if version != VERSIONS[-1]:
+    if version != LAST:
         sys.exit(f"first add {version} to the end of VERSIONS in {__file__}")
     if (SQLITE / f"{version}.db").exists():
         sys.exit(f"the fixtures of {version} exist, and a release's fixtures never change")

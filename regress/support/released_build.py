@@ -1,4 +1,4 @@
-"""A release, built from the history of the project."""
+"""The last release, built from the history of the project."""
 
 import fcntl
 import os
@@ -9,8 +9,7 @@ from pathlib import Path
 import pytest
 
 TOP = Path(__file__).resolve().parents[2]
-COMMITS = {"0.1.0": "3bbe35a", "0.3.0": "4120ffda", "0.4.0": "fd242824", "0.5.0": "0d0ea10f",
-           "0.6.0": "3a4321a6", "0.7.0": "6e2caa2b", "0.8.0": "9982054d"}
+COMMIT = "af27b92f"
 # Of the make that runs the tests; this one is no part of it.
 OF_MAKE = ("MAKEFLAGS", "MFLAGS", "MAKEOVERRIDES", "MAKELEVEL", "BUILD", "FENCE_EXTENSION")
 
@@ -35,26 +34,25 @@ def unpack(commit, folder):
     archive.unlink()
 
 
-def tree(version, *command):
+def tree(*command):
     """The folder of its sources, after this command has run in it."""
-    commit = COMMITS[version]
-    skip_without_history(commit)
-    folder = TOP / os.environ.get("BUILD", "build") / "versions" / commit
+    skip_without_history(COMMIT)
+    folder = TOP / os.environ.get("BUILD", "build") / "versions" / COMMIT
     folder.parent.mkdir(parents=True, exist_ok=True)
     with open(folder.with_suffix(".lock"), "wb") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # several workers may ask at once
         if not (folder / "build").exists():
             shutil.rmtree(folder, ignore_errors=True)
-            unpack(commit, folder)
+            unpack(COMMIT, folder)
         environment = {name: value for name, value in os.environ.items() if name not in OF_MAKE}
         subprocess.run(command, cwd=folder, env=environment, check=True, timeout=600)
     return folder
 
 
-def made(version, target):
+def made(target):
     """The path of that target of its Makefile; it is made once."""
-    return tree(version, "make", "-s", f"-j{os.cpu_count()}", "CXXFLAGS=-O1 -g0", target) / target
+    return tree("make", "-s", f"-j{os.cpu_count()}", "CXXFLAGS=-O1 -g0", target) / target
 
 
-def library(version="0.1.0"):
-    return made(version, "build/sqlite/fence.so")
+def library():
+    return made("build/sqlite/fence.so")

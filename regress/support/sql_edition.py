@@ -34,11 +34,9 @@ NUMBERS = itertools.count(1)
 
 
 def released_script(version: str) -> Path:
-    """The fence.sql of a release. Only the last one is stored as plain text."""
-    if (plain := Path(TOP, f"migrations/portable/fence-{version}.sql")).exists():
-        return plain
+    """The fence.sql of a release."""
     packed = Path(TOP, f"regress/portable/fixtures/{version}.sql.gz")
-    path = Path(TOP, "build/released", plain.name)
+    path = Path(TOP, f"build/released/fence-{version}.sql")
     path.parent.mkdir(parents=True, exist_ok=True)
     new = path.with_suffix(f".{os.getpid()}")  # Another test may be reading the script.
     new.write_bytes(gzip.decompress(packed.read_bytes()))

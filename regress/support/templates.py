@@ -6,6 +6,7 @@ import uuid
 from typing import Iterator
 
 from pgserver import DATABASE, Server
+from release import create_extension
 from sql_edition import GRANTS, INSTALLER, SqlServer, released_script
 
 TEMPLATES: dict[tuple[str, str], str] = {}  # by the server's folder and the SQL that installs
@@ -79,7 +80,7 @@ def released_database(server: Server, version: str) -> Iterator[str]:
         server.sql_as(INSTALLER, GRANTS, name)
     else:
         server.sql(f"CREATE DATABASE {name}")
-        server.sql(f"CREATE EXTENSION fence VERSION '{version}'", database=name)
+        server.sql(create_extension(server, version), database=name)
     try:
         yield name
     finally:

@@ -110,12 +110,15 @@ def test_released_files_are_unchanged():
     listed = set((TOP / "migrations/released.sha256").read_text().split())
     version, = make_variable("VERSION")
     open_to_change = ("README.md", ".sha256", "from-sql-edition.sql", f"--{version}.sql",
-                      "before.sql", "after.sql", "add-primary-keys.sql")
+                      "before.sql", "after.sql", "add-primary-keys.sql", "changed.txt")
     found = [*TOP.glob("migrations/**/*.*"), *TOP.glob("regress/*/fixtures/[0-9]*")]
     frozen = {path for path in found if not path.name.endswith(open_to_change)}
     assert {str(path.relative_to(TOP)) for path in frozen} - listed == set()
-    patterns = re.findall(r"(\S+) linguist-generated", (TOP / ".gitattributes").read_text())
-    assert {path for path in found if any(map(path.match, patterns))} == frozen
+    attributes = (TOP / ".gitattributes").read_text()
+    generated, edited = ({path for pattern in re.findall(rf"(\S+) {word}", attributes)
+                          for path in found if path.match(pattern)}
+                         for word in ("linguist-generated", "-linguist-generated"))
+    assert generated - edited == frozen
 
 
 def test_format():

@@ -1,6 +1,6 @@
 -- Replication tools such as pglogical need a primary key on every table. Before 0.6.0, the table
 -- access and the SQL edition's warned had none. An upgrade adds them only if that disturbs no
--- session (migrations/pg/add-primary-keys.sql), so all other code must also work without them.
+-- session (migrations/portable/add-primary-keys.sql), so all other code must work without them.
 
 CREATE FUNCTION fence_internal.keyless_tables() RETURNS SETOF regclass STABLE LANGUAGE sql
 SET search_path = pg_catalog, pg_temp AS $$

@@ -901,6 +901,12 @@ RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_lock';
 COMMENT ON FUNCTION fence.fence_lock(text, text, bigint, bigint) IS
 'Takes and asserts a key until the transaction ends, waiting up to wait_ms (0 to 86400000) for it, and returns {"epoch", "writer", "last", "remaining_ms"}. A waiter evicts the transaction only after lease_ms (100 to 86400000), and only if it is idle. Raises ZF016 if the key is still taken, and ZF012 where fence_acquire does, above READ COMMITTED, or if the transaction has asserted the key without taking it.';
 
+-- At a C function's default cost, the planner could call it before a cheaper condition, and lock the keys of rows that the query rejects.
+CREATE FUNCTION fence.try_fence_lock(namespace text, key text, lease_ms bigint DEFAULT 30000)
+RETURNS boolean COST 100 LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_try_lock';
+COMMENT ON FUNCTION fence.try_fence_lock(text, text, bigint) IS
+'Takes and asserts a key like fence_lock and returns true, or returns false at once if another transaction has the key, a lease runs, or a caller waits for it. It evicts a holder that is past its lease_ms (100 to 86400000) and idle. If this transaction has already taken the key, it returns true and changes nothing. Raises the errors of fence_lock, except ZF016.';
+
 CREATE FUNCTION fence.fence_renew(namespace text, key text, epoch bigint, writer text, lease_ms bigint DEFAULT 30000)
 RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_renew_lease';
 COMMENT ON FUNCTION fence.fence_renew(text, text, bigint, text, bigint) IS
@@ -1179,7 +1185,7 @@ COMMENT ON FUNCTION fence_internal.complete_triggers(oid, boolean) IS
 -- With the rights of Fence's owner: who makes a partition may not read the registry. Only at what
 -- makes a partition: a restore makes the triggers of the others itself, after the tables.
 CREATE FUNCTION fence_internal.guard_partitions() RETURNS event_trigger
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
   made pg_catalog.record;
 BEGIN
@@ -1541,7 +1547,7 @@ COMMENT ON FUNCTION fence_internal.check_protection(oid) IS
 'Refuses a statement that leaves a table less protected than fence_protect made it';
 
 CREATE FUNCTION fence_internal.guard_ddl() RETURNS event_trigger
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
   changed pg_catalog.record;
   attached pg_catalog.text;
@@ -1592,7 +1598,7 @@ COMMENT ON FUNCTION fence_internal.guard_ddl() IS
 -- DETACH PARTITION ... CONCURRENTLY commits half-way, and what comes then is too late. Before it,
 -- only the name of the table is known: where the statement says no schema, in any.
 CREATE FUNCTION fence_internal.guard_detach() RETURNS event_trigger
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
   name pg_catalog.text[];
 BEGIN
@@ -1615,7 +1621,7 @@ COMMENT ON FUNCTION fence_internal.guard_detach() IS 'Event trigger function of 
 -- What is dropped is gone: a table is recognized by the trigger that went along with it. Of a
 -- partitioned one each column and trigger goes once a partition; it is looked at once.
 CREATE FUNCTION fence_internal.guard_drop() RETURNS event_trigger
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
   dropped pg_catalog.record;
   touched pg_catalog.oid[] := '{}';
@@ -1642,7 +1648,7 @@ COMMENT ON FUNCTION fence_internal.guard_drop() IS 'Event trigger function of fe
 
 -- 1: the table becomes unlogged, or logged; 4: a column is computed anew.
 CREATE FUNCTION fence_internal.guard_rewrite() RETURNS event_trigger
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
   rewritten pg_catalog.oid := pg_event_trigger_table_rewrite_oid();  -- plpgsql_check would call it to plan the query
 BEGIN
@@ -1656,7 +1662,7 @@ COMMENT ON FUNCTION fence_internal.guard_rewrite() IS
 'Event trigger function of fence_guard_ddl that runs before a table is rewritten';
 
 CREATE FUNCTION fence.fence_guard_ddl(enabled boolean) RETURNS void
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
   guard pg_catalog.record;
 BEGIN
@@ -1733,7 +1739,7 @@ COMMENT ON FUNCTION fence_internal.is_fired(oid) IS
 'Returns whether a trigger on one of Fence''s tables fires as it would on any other table';
 
 CREATE FUNCTION fence_internal.guard_triggers() RETURNS event_trigger
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
   actor pg_catalog.name := CASE current_setting('role') WHEN 'none' THEN session_user ELSE current_setting('role') END;
   made pg_catalog.record;
@@ -2565,7 +2571,7 @@ COMMENT ON FUNCTION fence_internal.verify(text, text) IS 'Returns all fence_veri
 -- call it, as with the calls in C. It takes two texts and writes nothing.
 CREATE FUNCTION fence.fence_verify(namespace text DEFAULT NULL, key text DEFAULT NULL)
 RETURNS TABLE(severity text, object text, problem text, namespace text, key text, idx bigint) STABLE
-LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off
 BEGIN ATOMIC
   SELECT * FROM fence_internal.verify($1, $2);
 END;
@@ -3093,6 +3099,7 @@ BEGIN ATOMIC
     ('fence_acquire',              'write', true,  true),
     ('try_fence_acquire',          'write', true,  true),
     ('fence_lock',                 'write', true,  true),
+    ('try_fence_lock',             'write', true,  true),
     ('fence_renew',                'write', true,  true),
     ('fence_release',              'write', true,  true),
     ('fence_campaign',             'write', true,  true),
@@ -3284,7 +3291,7 @@ COMMENT ON FUNCTION fence.fence_distribute() IS
 -- A schema-only copy has the triggers of protected tables, but not the registry's rows. fence_protect
 -- leaves each table's settings in the arguments of its triggers for this purpose.
 CREATE FUNCTION fence.fence_install() RETURNS integer
-LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off
 BEGIN ATOMIC
   WITH registered AS (INSERT INTO fence_internal.protected
   SELECT g.tgrelid, d.namespace, d.key_columns, d.key, d.by, d.subscriber, fence_internal.name_to_store(g.tgrelid),
@@ -3314,7 +3321,7 @@ CREATE FUNCTION fence_internal.erase_state() RETURNS void LANGUAGE c AS 'MODULE_
 COMMENT ON FUNCTION fence_internal.erase_state() IS 'Does all of fence_test_reset but the completion of a schema-only copy';
 
 CREATE FUNCTION fence.fence_test_reset() RETURNS void
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 BEGIN
   PERFORM fence_internal.erase_state();
   PERFORM fence.fence_install();
@@ -3797,7 +3804,7 @@ COMMENT ON FUNCTION fence_internal.grant_faults() IS
 -- With the rights of the owner, as fence_verify; it takes no argument and writes nothing.
 CREATE FUNCTION fence.fence_doctor()
 RETURNS TABLE(severity text, object text, problem text, repair text) STABLE
-LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off
 BEGIN ATOMIC
   WITH own AS MATERIALIZED (SELECT * FROM fence_internal.own_table_faults())
   SELECT f.severity, f.object, f.problem, f.repair
