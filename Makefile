@@ -16,6 +16,7 @@ FAILPOINTS :=
 # may lack sqlite3's extension loading, and so does Apple's.
 PYTHON := $(if $(shell command -v apt-get),/usr/bin/python3,python3)
 JOBS := $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
+QUIETLY = $(MAKE) --no-print-directory -s -j$(JOBS)
 comma := ,
 # $(call under,FOLDERS,PATTERN): the files of that name at any depth.
 under = $(sort $(shell find $(1) -name '$(2)'))
@@ -170,12 +171,12 @@ uninstall: uninstall-client  ## remove the installed files
 FILE = $(BUILD)/fence.db
 sqlite-shell:  ## open FILE=build/fence.db in the sqlite3 shell with Fence loaded
 	@scripts/deps sqlite-shell
-	@$(MAKE) --no-print-directory -s -j$(JOBS) $(LOADABLE)
+	@$(QUIETLY) $(LOADABLE)
 	@sqlite3 -list -cmd '.load $(LOADABLE)' '$(FILE)' || :  # it fails where a statement did
 
 demo:  ## show a paused owner's write being refused, on SQLite
 	@scripts/deps demo
-	@$(MAKE) --no-print-directory -s -j$(JOBS) $(LOADABLE)
+	@$(QUIETLY) $(LOADABLE)
 	@$(PYTHON) examples/demo/paused_writer.py
 
 # ---- PostgreSQL ------------------------------------------------------------
@@ -218,7 +219,7 @@ uninstall-pg:
 
 pg-built:
 	@scripts/deps demo-pg
-	@$(MAKE) --no-print-directory -s -j$(JOBS) pg
+	@$(QUIETLY) pg
 
 # A throw-away server with the extension in database fence; nothing is written to
 # the system. scripts/pg says more.
@@ -247,7 +248,8 @@ demo-pg: pg-built  ## show a paused owner's COMMIT being refused, on PostgreSQL
 
 include client/client.mk
 include packaging/packages.mk
-include regress/suites.mk
+# A source package may leave the tests out.
+-include regress/suites.mk
 include bench/bench.mk
 include docs/site/site.mk
 
@@ -261,6 +263,10 @@ format: $(BUILD)/fence.sql
 	cp $< client/go/fence.sql
 	! command -v gofmt >/dev/null || gofmt -w $(call under,client bench examples regress,*.go)
 	clang-format -i $(sort $(realpath $(foreach ending,cc h,$(call under,$(CXX_FOLDERS),*.$(ending)))))
+
+# Scripts and tests ask for variables this way, so that each is written once.
+print-%:
+	@: $(info $($*))
 
 dist:
 	@mkdir -p $(BUILD)

@@ -55,7 +55,6 @@ export FENCE_COMMAND = $(abspath $(BUILD))/client/fence
 # Tests start Python thousands of times, so it keeps what it compiles, outside the sources.
 export PYTHONPYCACHEPREFIX ?= $(CURDIR)/build/pycache
 unexport PYTHONDONTWRITEBYTECODE
-QUIETLY = $(MAKE) --no-print-directory -s -j$(JOBS)
 
 # Many tests wait for a lease or a process, so there are more workers than cores. The tests of a
 # file stay with one worker (support/schedule.py), and each worker has one server that they share.
@@ -225,10 +224,6 @@ part-tidy part-long-tidy:
 	@scripts/deps check
 	@$(QUIETLY) $(SQL) $(BUILD)/obj/fence.sql.inc
 	@$(RUN_PART) -n 0 --timeout=0 regress/support/test_tidy.py
-
-# Tests ask for flags this way, so that each is written once.
-print-%:
-	@: $(info $($*))
 
 # ---- build variants --------------------------------------------------------
 

@@ -1,6 +1,7 @@
 """Server instructions: the SQL edition vs the last release, and locks vs plain SQL."""
 # The modules of bench/ have no annotations and are not on the path that mypy searches.
 # mypy: disable-error-code="import, misc"
+import gzip
 import json
 from pathlib import Path
 from typing import Any, Iterable, Iterator
@@ -15,8 +16,10 @@ from stage import Stage
 from variants import CLAIM, OWNER, PAIR, batches, in_block
 from work import NAMESPACE, WRITER, Work, key_of
 
-[SCRIPT] = Path(__file__).resolve().parents[2].glob("migrations/portable/fence-*.sql")
-RELEASE = SCRIPT.stem.removeprefix("fence-")
+TOP = Path(__file__).resolve().parents[2]
+# Only the last release has a script of its own there, beside the steps between two releases.
+[RELEASE] = [path.stem.removeprefix("fence--") for path in TOP.glob("migrations/pg/fence--*.sql")
+             if path.stem.count("--") == 1]
 # These calls are so long that few repeats give a steady count.
 REPEATS = 10
 KEYS = json.dumps([key_of(0)])
@@ -106,7 +109,10 @@ TRIES = {"advisory": "pg_try_advisory_xact_lock({number})",
 
 class ReleasedStage(SqlStage):
     def script(self) -> Path:
-        return SCRIPT
+        packed = TOP / f"regress/portable/fixtures/{RELEASE}.sql.gz"
+        path = TOP / f"build/fence-{RELEASE}.sql"
+        path.write_bytes(gzip.decompress(packed.read_bytes()))
+        return path
 
 
 def count(kind: type[SqlStage], names: Iterable[str] = CASES, change: str = "") -> dict[str, float]:

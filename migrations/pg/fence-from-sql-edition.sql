@@ -90,7 +90,7 @@ BEGIN
   -- These locks wait for every transaction that has used Fence. Writers take them in any order, so the
   -- wait is made in short attempts. In between, the calls that wait for this script or for a lease
   -- are cancelled, since they keep their locks and could not finish with the old functions.
-  deadline := clock_timestamp() + (SELECT value FROM fence_internal_replaced.config WHERE name = 'commit_wait') * interval '1 ms';
+  deadline := clock_timestamp() + (SELECT value FROM fence_internal_replaced.setting_value WHERE name = 'commit_wait') * interval '1 ms';
   PERFORM set_config('lock_timeout', '250', true);
   FOR one IN
     SELECT c.oid::regclass AS relation, c.relkind FROM pg_class AS c

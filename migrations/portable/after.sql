@@ -1,3 +1,16 @@
+-- Earlier releases have these, and no call of the last release uses them.
+EXECUTE coalesce((
+    SELECT 'DROP FUNCTION ' || string_agg(p.oid::regprocedure::text, ', ') FROM pg_proc AS p
+    WHERE p.pronamespace = 'fence_internal'::regnamespace
+      AND p.proname IN ('await_key', 'await_turn', 'earlier_ticket', 'evict',
+        'evict_earlier_owners', 'evict_holders', 'has_listed_enough', 'is_first', 'judge_claim',
+        'remaining_ms', 'renew_at_once', 'take', 'take_in_turn', 'take_next', 'take_ticket',
+        'with_lock_timeout')),
+  '');
+IF installed IS NOT NULL AND old_version < '{0,10,0}' THEN
+  DROP VIEW fence_internal.config, fence_internal.running_lease;
+END IF;
+
 -- What earlier releases lack, and the definitions do not create. This runs with the new functions.
 IF old_version = '{0,2,0}' THEN
   UPDATE fence_internal.protected SET name = relation::text WHERE name IS NULL;

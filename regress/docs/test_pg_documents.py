@@ -3,11 +3,11 @@ import re
 
 import psycopg
 import pytest
-import released_build
 import transcript
 from docs import psql_session
 from manual import PAGES, statements
 from pgserver import Server
+from release import create_extension
 
 DOCUMENTS = [path for path in transcript.PAGES if psql_session.sessions(path)]
 
@@ -49,10 +49,14 @@ def test_a_new_function_needs_a_new_session_after_the_upgrade_of_the_extension()
 
     missing, old_library = re.findall(r"^\| 42883, `(.*?)`", PAGES["errors"], re.M)
     call = "SELECT fence.try_fence_lock('wallets', 7)"
-    released = released_build.tree("0.8.0", "make", "-s", "CXXFLAGS=-O0 -g0", "pg")
-    with Server(build=released / "build") as server, server.connect() as pooled:
-        pooled.execute("SELECT fence.fence_lock('wallets', 7)")
-        server.build = Server().build
+    with Server() as server, server.connect() as pooled:
+        # A library in which the function has another name stands for that of 0.8.0.
+        library = server.own["pkglibdir"] / "fence.so"
+        older = library.with_suffix(".older")
+        older.write_bytes(library.read_bytes().replace(b"fence_pg_try_lock", b"fence_pg_try_none"))
+        older.replace(library)
+        pooled.execute(f"DROP EXTENSION fence; {create_extension(server, '0.8.0')}")
+        pooled.execute("SELECT fence.fence_acquire('wallets', 7, 0)")
         server.copy_extension()
         assert_fails_as_shown(call, missing)
         assert_fails_as_shown("ALTER EXTENSION fence UPDATE", old_library)
@@ -60,5 +64,5 @@ def test_a_new_function_needs_a_new_session_after_the_upgrade_of_the_extension()
         server.sql("ALTER EXTENSION fence UPDATE")
 
         assert_fails_as_shown(call, old_library)
-        pooled.execute("SELECT fence.fence_lock('wallets', 7)")
+        pooled.execute("SELECT fence.fence_acquire('wallets', 7, 0)")
         assert server.sql(call) == "t"

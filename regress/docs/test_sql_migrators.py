@@ -15,12 +15,13 @@ from databases import answer, code_of, open_database
 from go_programs import newest_program
 from pghost import LOOPBACK, free_port
 from program import Program
+from release import LAST
 from sql_edition import APP, GRANTS, INSTALLER, SqlServer, released_script
 
 pytestmark = pytest.mark.long
 
 PAGE = (transcript.TOP / "docs/operations/schema-tools.md").read_text(encoding="utf-8")
-RELEASED = released_script("0.5.0")
+RELEASED = released_script(LAST)
 CURRENT = transcript.TOP / "fence.sql"
 PROTECT = """CREATE TABLE invoice(customer bigint NOT NULL, cents bigint);
 SELECT fence.fence_protect('invoice', 'invoices', '["customer"]');
@@ -218,7 +219,7 @@ def test_it_installs_protects_and_upgrades(project, managed):
 
     project.install(RELEASED)
     project.migrate()
-    assert project.rows("SELECT fence_version()") == [("0.5.0",)]
+    assert project.rows("SELECT fence_version()") == [(LAST,)]
     check_that_only_the_owner_writes(project)
     check_that_another_run_does_nothing()
 

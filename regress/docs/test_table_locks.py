@@ -9,7 +9,7 @@ REQUEST = re.compile(r"""
         [^;]* \b(Share | ShareRowExclusive | Exclusive | AccessExclusive)Lock
     | \block_namespace_rules\(\);
     | (^\ * | ')LOCK\ (?![^;]*\ IN\ ROW\ )""", re.VERBOSE | re.MULTILINE)
-SOURCES = ["pg_ext/**/*.cc", "sql/pg/**/*.sql", "sql/portable/*.sql", "migrations/pg/*[a-z].sql"]
+SOURCES = ["pg_ext/**/*.cc", "sql/pg/**/*.sql", "sql/portable/*.sql", "migrations/p*/*[a-z].sql"]
 
 
 def test_the_list_of_table_locks_is_complete():

@@ -1,6 +1,5 @@
 """The Debian packages and the PGXN archive."""
 import json
-import os
 import zipfile
 from pathlib import Path
 
@@ -34,8 +33,9 @@ def test_the_debian_packages_work_in_an_empty_debian(packages):
 
 def test_pgxn_installs_the_server_extension_and_nothing_else(from_pgxn, server):
     library, share = map(Path, run(PG_CONFIG, "--pkglibdir", "--sharedir", cwd="/").splitlines())
-    files = ["fence.control", f"fence--{VERSION}.sql", *os.listdir(TOP / "migrations/pg"),
-             *(f"fence--{old}{to}.sql" for old in release.VERSIONS for to in ("", f"--{VERSION}"))]
+    files = ["fence.control", "fence-from-sql-edition.sql", f"fence--{VERSION}.sql",
+             f"fence--{release.LAST}.sql",
+             *(f"fence--{old}--{VERSION}.sql" for old in release.VERSIONS)]
     assert set(from_pgxn) == {library / "fence.so", *(share / "extension" / f for f in files)}
     assert server.sql("SELECT fence.fence_version()") == VERSION
 

@@ -6,12 +6,14 @@ import shutil
 import subprocess
 
 import pytest
+import release
 from commands import make_variable
 from pgserver import TOP
 from portable.sample import RELEASES, fence_objects, new_database
 from sql_edition import GRANTS, INSTALLER, released_script
 from variant import built
 
+CHANGED = "migrations/portable/changed.txt"
 FUNCTION = """-- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.trial(list text[], OUT answer text, other integer DEFAULT 1)
 LANGUAGE sql RETURN 'new';
@@ -70,16 +72,53 @@ def test_the_script_is_fit_to_read():
     assert len(definitions) == len(set(definitions)) > 300
 
 
+def guards(script):
+    """For each definition that an upgrade runs only in a database of an earlier release, by its
+    name in changed.txt: that release, and what must stay the same for it to remain true."""
+    found = {}
+    for since, block in re.findall(r"(?ms)^IF old_version < '{(.*?)}' THEN$(.*?)^END IF;", script):
+        block = re.sub(r"--.*", "", block).replace("CREATE OR REPLACE", "CREATE")
+        for text in re.split(r"(?m)^(?=CREATE |ALTER )", block)[1:]:
+            name = re.match(r"ALTER .*|CREATE [A-Z ]+ [\w.]+", text)[0]
+            # before.sql makes the changes to a table or type.
+            is_altered = re.match(r"CREATE (UNLOGGED )?(TABLE|TYPE)", text)
+            found[name] = since.replace(",", "."), "" if is_altered else "".join(text.split())
+    return found
+
+
+def wrong_guards(script, last_script, version):
+    """The lines that changed.txt lacks for this script."""
+    last, wrong = guards(last_script), []
+    for name, (since, text) in guards(script).items():
+        right = last[name][0] if name in last and last[name][1] == text else version
+        if since != right:
+            wrong.append(f"{right} {name}")
+    return wrong
+
+
+@pytest.mark.quick
+def test_the_list_of_changed_definitions_is_right():
+    script, (version,) = built("fence.sql").read_text(), make_variable("VERSION")
+    assert wrong_guards(script, released_script(release.LAST).read_text(), version) == [], \
+        f"put these lines into {CHANGED}"
+    listed = re.findall(r"(?m)^[\d.]+ (.*)", (TOP / CHANGED).read_text())
+    assert len(listed) == len(set(listed)) and set(listed) - set(guards(script)) == set()
+
+
+def test_a_forgotten_change_is_noticed(tmp_path):
+    sources, script = Sources(tmp_path), built("fence.sql").read_text()
+    sources.append("sql/portable/lacking.sql", SEQUENCE)
+    sources.replace("sql/portable/tables.sql", "WHERE deleted_at IS NOT NULL", "WHERE true")
+    assert wrong_guards(sources.expand().stdout, script, "next") == [
+        "next CREATE INDEX record_deleted", "next CREATE SEQUENCE fence_internal.trial_number"]
+
+
 def test_the_next_release_grows_only_by_what_it_adds(sql_server, tmp_path):
     sources, (version,) = Sources(tmp_path), make_variable("VERSION")
-    frozen = shutil.copy(sql_server.script, tmp_path / f"migrations/portable/fence-{version}.sql")
     released = sql_server.script.read_text()
-    assert "the script of exactly one release" in sources.expand().stderr
-    (tmp_path / f"migrations/portable/fence-{RELEASES[-1]}.sql").unlink()
-    assert sources.expand().stdout == released
-
+    (tmp_path / f"migrations/pg/fence--{version}--0.99.0.sql").touch()
     sources.replace("Makefile", f"VERSION := {version}", "VERSION := 0.99.0")
-    sources.append("sql/portable/retired.sql", FUNCTION)
+    sources.append("sql/portable/lacking.sql", FUNCTION)
     sources.replace("sql/portable/tables.sql", "PRIMARY KEY (relation, at)",
                     "trial text, PRIMARY KEY (relation, at)")
     sources.append("migrations/portable/before.sql", STEP)
@@ -93,7 +132,8 @@ def test_the_next_release_grows_only_by_what_it_adds(sql_server, tmp_path):
     assert len(added) - len(others) >= 5 and len(others) <= 6, others
 
     # A definition that the last release lacks must run in the upgrade from every release.
-    sources.append("sql/portable/retired.sql", SEQUENCE)
+    sources.append("sql/portable/lacking.sql", SEQUENCE)
+    sources.append(CHANGED, "0.99.0 CREATE SEQUENCE fence_internal.trial_number\n")
     script = sources.expand().stdout
     assert "IF old_version < '{0,99,0}' THEN\n" + SEQUENCE in script
 
@@ -101,7 +141,7 @@ def test_the_next_release_grows_only_by_what_it_adds(sql_server, tmp_path):
     with new_database(sql_server, install=False) as new:
         assert new.psql(INSTALLER, tmp_path / "next.sql") == ""
         new.execute(INSTALLER, GRANTS)
-        for start in (released_script(RELEASES[0]), frozen):
+        for start in (released_script(RELEASES[0]), sql_server.script):
             with new_database(sql_server, install=False) as old:
                 assert old.psql(INSTALLER, start) == ""
                 old.execute(INSTALLER, GRANTS)
@@ -112,7 +152,7 @@ def test_the_next_release_grows_only_by_what_it_adds(sql_server, tmp_path):
 
 def test_a_mark_counts_for_one_signature(sql_server, tmp_path):
     sources = Sources(tmp_path)
-    sources.append("sql/portable/retired.sql", FUNCTION + OVERLOAD)
+    sources.append("sql/portable/lacking.sql", FUNCTION + OVERLOAD)
     with new_database(sql_server, install=False) as database:
         database.execute(INSTALLER, sources.expand().stdout)
         assert database.rows(INSTALLER, """
@@ -125,7 +165,7 @@ def test_a_mark_counts_for_one_signature(sql_server, tmp_path):
     ("-- [no search_path]\n\n" + OVERLOAD, "must stand directly above its definition")])
 def test_a_wrong_mark_stops_the_build(tmp_path, text, words):
     sources = Sources(tmp_path)
-    sources.append("sql/portable/retired.sql", text)
+    sources.append("sql/portable/lacking.sql", text)
     done = sources.expand()
     assert (done.returncode, done.stdout) == (1, "")
-    assert "retired.sql:" in done.stderr and words in done.stderr
+    assert "lacking.sql:" in done.stderr and words in done.stderr

@@ -1,7 +1,7 @@
 """What only the SQL edition's fence_history can get wrong. conformance/lease has the rules."""
 import pytest
 import release
-from portable.sample import RELEASES, claim, new_database
+from portable.sample import claim, new_database
 from release import A, B
 from scene import Background, wait_until
 from sql_edition import APP, INSTALLER
@@ -92,14 +92,12 @@ def test_a_later_restore_does_not_make_a_late_release_a_timely_one(database):
     assert database.rows(APP, ROWS) == [("k", 1, "expired", "a", "b")]
 
 
-@pytest.mark.parametrize("version", release.marked(RELEASES))
-def test_an_acquire_that_waits_through_the_upgrade_writes_the_row(sql_server, version):
-    with new_database(sql_server, version=version) as old:
+def test_an_acquire_that_waits_through_the_upgrade_writes_the_row(sql_server):
+    with new_database(sql_server, version=release.LAST) as old:
         old.execute(APP, f"{claim('k', 1, A)}; SELECT fence_renew('orders', 'k', 1, '{A}', {HOUR})")
         waiter = Background(old.ask, APP, f"SELECT fence_acquire('orders', 'k', {HOUR}, {HOUR})")
         wait_until(lambda: old.ask(APP, "SELECT waiters FROM fence_leases"))
         assert old.psql(INSTALLER, sql_server.script, PGOPTIONS="-c lock_timeout=10s") == ""
         old.execute(INSTALLER, "UPDATE fence_internal.lease SET length_ms = 1")
         assert waiter.get()["epoch"] == "2"
-        # The function of 0.2.0 takes the key by itself.
-        assert old.rows(APP, ROWS) == [("k", 1, "expired", None, None)] * (version != "0.2.0")
+        assert old.rows(APP, ROWS) == [("k", 1, "expired", None, None)]

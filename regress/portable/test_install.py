@@ -12,9 +12,11 @@ from portable.sample import (AUDITOR, RELEASES, SUPERUSER, Database, acquire, ap
                              old_strings, writers_at_work)
 from release import A, B
 from scene import Background, wait_until
-from sql_edition import APP, GRANTS, INSTALLER, SqlServer
+from sql_edition import APP, GRANTS, INSTALLER, SqlServer, released_script
 
 each_release = pytest.mark.parametrize("version", RELEASES)
+# Only this upgrade runs beside calls.
+from_the_last = pytest.mark.parametrize("old", [release.LAST], indirect=True)
 NEW_INSTALLATION = True
 OPEN = """SELECT oid::regprocedure::text FROM pg_proc
     WHERE pronamespace::regnamespace::text LIKE 'fence%'
@@ -51,7 +53,7 @@ def test_a_second_run_changes_nothing(empty):
     empty.fill()
     for user in (INSTALLER, APP, "auditor", SUPERUSER):
         assert_unchanged(empty, ["NOTICE", "is already installed"], user)
-    for version, words in (("0.99.0", "NOTICE:  00000"), ("0.1.0", "ERROR:  ZF012")):
+    for version, words in (("0.100.0", "NOTICE:  00000"), ("0.1.0", "ERROR:  ZF012")):
         empty.execute(INSTALLER, "CREATE OR REPLACE FUNCTION fence.fence_version() RETURNS text"
                                  f" LANGUAGE sql AS $$SELECT '{version}'$$")
         assert_unchanged(empty, [words, version])
@@ -71,7 +73,7 @@ def test_the_dump_of_a_release_restores_whole_and_is_fenced(empty, version, upgr
     assert empty.ask(APP, claim("o-1", 8, B)) == "ZF007"
     empty.execute(INSTALLER, "SELECT fence_adopt(); SELECT fence_lineage_accept()")
     empty.assert_as_recorded(version)
-    if upgraded and version < "0.4.0":
+    if upgraded and version not in release.SERVED:
         tables = empty.rows(INSTALLER, "SELECT 'table public.' || relation FROM fence_protected")
         assert sorted((one[1],) for one in empty.findings()) == sorted(tables)
         assert all("triggers of an earlier release" in one[2] for one in empty.findings())
@@ -88,15 +90,10 @@ def test_the_dump_of_a_release_restores_whole_and_is_fenced(empty, version, upgr
 def test_an_upgraded_database_equals_a_new_one_and_its_owners_go_on(old, user):
     old.execute(INSTALLER, f"ALTER DEFAULT PRIVILEGES GRANT ALL ON FUNCTIONS TO {APP}")
     assert_unchanged(old, ["42501", f"connect as role {INSTALLER}"], APP)
-    with old.connect(APP) as paused:
-        paused.execute("BEGIN; TABLE oplog_status; TABLE job;" + append("leased", 8, A, 1))
-        assert paused.execute(acquire("leased")).fetchone()[0]["owned"] is False
-        paused.execute(f"SELECT fence_renew('orders', 'leased', 8, '{A}'),"
-                       " fence_evict('orders', 'leased', 8, %s)", [A])
-        assert install(old, user, PGOPTIONS="-c lock_timeout=5s") == ""
-        old.assert_as_recorded(old.version)
-        paused.execute("COMMIT")
-    old.execute(user, "SELECT fence_internal.add_primary_keys()")  # the upgrade did not wait for it
+    assert install(old, user) == ""
+    old.assert_as_recorded(old.version)
+    # The upgrade leaves these out while a closed session's process is still exiting.
+    old.execute(user, "SELECT fence_internal.add_primary_keys()")
     with new_database(old.server) as new:
         assert fence_objects(old) == fence_objects(new.fill()) != ""
     assert_unchanged(old, ["NOTICE", "is already installed"])
@@ -104,8 +101,30 @@ def test_an_upgraded_database_equals_a_new_one_and_its_owners_go_on(old, user):
     assert_only_writers_lock(old)
 
 
-@pytest.mark.parametrize("version, replaced", [("0.4.0", ["fence_candidates", "fence_history"]),
-                                               ("0.5.0", ["fence_candidates"]), ("0.6.0", [])])
+@from_the_last
+def test_an_upgrade_does_not_wait_for_an_owners_open_transaction(old):
+    with old.connect(APP) as paused:
+        paused.execute("BEGIN; TABLE oplog_status; TABLE job;" + append("leased", 8, A, 1))
+        assert paused.execute(acquire("leased")).fetchone()[0]["owned"] is False
+        paused.execute(f"SELECT fence_renew('orders', 'leased', 8, '{A}'),"
+                       " fence_evict('orders', 'leased', 8, %s)", [A])
+        assert install(old, PGOPTIONS="-c lock_timeout=5s") == ""
+        paused.execute("COMMIT")
+    assert old.ask(APP, append("leased", 8, A, 2)) == 2
+    assert_fenced(old)
+
+
+@each_release
+def test_the_script_of_a_release_takes_this_one_for_later(empty, version):
+    empty.server.install(empty.name)
+    before = empty.dump()
+    printed = empty.psql(INSTALLER, released_script(version))
+    # The first edition refuses every version but its own.
+    assert ("ERROR:  ZF012" if version == RELEASES[0] else "NOTICE:  00000") in printed
+    assert empty.dump() == before
+
+
+@pytest.mark.parametrize("version, replaced", [("0.5.0", ["fence_candidates"]), (release.LAST, [])])
 def test_an_upgrade_waits_only_for_readers_of_a_view_that_changes(sql_server, version, replaced):
     with new_database(sql_server, version=version) as old, old.connect(INSTALLER) as reader:
         views = old.rows(INSTALLER, "SELECT viewname FROM pg_views WHERE schemaname = 'fence'")
@@ -132,7 +151,7 @@ def test_an_upgrade_gives_public_its_whole_list_and_no_more(old):
 
 
 @pytest.mark.long(but="definer")
-@pytest.mark.parametrize("version", release.marked([None, *RELEASES[-2:]]))
+@pytest.mark.parametrize("version", [None, release.LAST])
 @pytest.mark.parametrize("way", ["set role", "definer"])
 def test_it_runs_with_the_installers_privileges_alone(sql_server, version, way):
     script = sql_server.script.read_text()
@@ -190,7 +209,7 @@ def test_an_upgrade_keeps_what_users_have_made_and_granted(old):
 
 
 @pytest.mark.parametrize("level", ["read\\ committed", "serializable"])
-@pytest.mark.parametrize("version", release.marked([None, *RELEASES]))
+@pytest.mark.parametrize("version", [None, release.LAST])
 def test_of_two_at_once_the_second_waits_and_finds_it_done(sql_server, version, level):
     with new_database(sql_server, False, version) as database, database.connect(INSTALLER) as first:
         first.execute("BEGIN")
@@ -204,6 +223,7 @@ def test_of_two_at_once_the_second_waits_and_finds_it_done(sql_server, version, 
         assert database.ask(INSTALLER, claim("k", 1, A)) is None
 
 
+@from_the_last
 def test_several_upgrade_at_once_and_writers_notice_nothing(old):
     with writers_at_work(old) as errors:
         printed = [one.get() for one in [Background(install, old) for _ in range(4)]]
@@ -212,6 +232,7 @@ def test_several_upgrade_at_once_and_writers_notice_nothing(old):
 
 
 @pytest.mark.expects_in_log("fence terminated process")
+@from_the_last
 def test_a_call_in_progress_ends_with_the_new_functions(old):
     with old.connect(APP) as paused, old.connect(INSTALLER) as upgrade, \
             old.connect(APP) as successor, old.connect(SUPERUSER) as observer:
@@ -270,9 +291,9 @@ def test_neither_edition_installs_over_the_other():
         assert (server.build / "pg" / refusal.value.diag.message_hint.split()[1]).is_file()
         assert database.dump() == before
 
-        for version in (*release.VERSIONS, *make_variable("VERSION")):
+        for version in (*release.VERSIONS, None):
             with new_database(server, install=False) as other:
-                other.execute(SUPERUSER, f"CREATE EXTENSION fence VERSION '{version}'")
+                other.execute(SUPERUSER, release.create_extension(server, version))
                 for user in (INSTALLER, SUPERUSER):
                     assert_unchanged(other, ["ZF012", "has the extension fence"], user)
 

@@ -201,6 +201,6 @@ def test_an_upgraded_release_moves_to_a_later_major(version, move):
         assert [new.ask(APP, call) for call in (late, claim("o-1", 8, B))] == ["ZF007"] * 2
         new.execute(INSTALLER, "SELECT fence_adopt(); SELECT fence_lineage_accept()")
         assert {one[2].partition(",")[0] for one in after_cutover(new)} == (
-            {"has the triggers of an earlier release"} if version < "0.4.0" else set())
+            set() if version in release.SERVED else {"has the triggers of an earlier release"})
         assert [new.ask(APP, call) for call in (late, claim("o-1", 8, B))] == ["ZF007", 12]
         assert_fenced(new, 8, B)

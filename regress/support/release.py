@@ -224,6 +224,9 @@ def main(version: str, build: Path) -> None:
     write_sqlite(version, build)
     write_pg(version, build)
     write_portable(version, build)
+    # These describe programs, which need only work with the next release.
+    for earlier in CLIENT.glob("[0-9]*"):
+        earlier.unlink()
     record(CLIENT, version, command_flags(build / "client/fence"))
     with tarfile.open(CLIENT / f"{version}-headers.tar.xz", "w:xz", dereference=True) as archive:
         archive.add(build.parent / "client/include/fence", "fence")

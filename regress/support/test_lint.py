@@ -1,5 +1,6 @@
 """Rules for the tree itself: layout, format, lint, and what the built libraries export."""
 import re
+import shutil
 from collections import Counter
 from pathlib import Path
 
@@ -119,6 +120,28 @@ def test_released_files_are_unchanged():
                           for path in found if path.match(pattern)}
                          for word in ("linguist-generated", "-linguist-generated"))
     assert generated - edited == frozen
+
+
+@pytest.mark.quick
+def test_no_version_is_compared_as_text():
+    """As text, 0.10.0 comes before 0.2.0."""
+    version = r"""["'`]v?\d+\.\d+\.\d+["'`]"""
+    compared = re.compile(rf"(?<![-=])[<>]=? {version}|{version} [<>]|compareTo\({version}")
+    assert compared.search("installed < " + "'0.4.0'")
+    suffixes = ".py", ".js", ".go", ".java", ".cc", ".h", ".sql", ".awk"
+    assert [path for path in sources.files(*suffixes)
+            if compared.search((TOP / path).read_text(errors="replace"))] == []
+
+
+def test_the_build_reads_nothing_of_the_tests(tmp_path):
+    for path in TOP.iterdir():
+        if path.name not in ("regress", "build", ".git"):
+            (shutil.copytree if path.is_dir() else shutil.copy)(path, tmp_path / path.name)
+    make = "env", "-u", "BUILD", "-u", "MAKEFLAGS", "make", "-C", tmp_path, "--no-print-directory"
+    succeed(*make, "sql-edition")
+    (tmp_path / "build/pg").mkdir()
+    planned = succeed(*make, "--dry-run", "CORE_OBJ=", "pg", "sqlite", "client-built")
+    assert "fence--0.1.0--" in planned and "regress/" not in planned
 
 
 def test_format():

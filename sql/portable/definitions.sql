@@ -34,7 +34,6 @@
 \ir views.sql
 \ir sweep.sql
 \ir admin.sql
-\ir retired.sql
 \ir lacking.sql
 \ir ../pg/admin/traits.sql
 \ir ../pg/admin/access.sql

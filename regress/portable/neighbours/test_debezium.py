@@ -6,7 +6,7 @@ import pytest
 from copies import outcome
 from portable.neighbours.checks import printed
 from portable.sample import SUPERUSER, append, claim, install_release, new_database
-from release import A, B
+from release import LAST, A, B, create_extension
 from sql_edition import APP, INSTALLER, SqlServer
 
 LONG = pytest.mark.long
@@ -55,15 +55,14 @@ def entry(idx, payload, key="k"):
 
 
 @pytest.mark.parametrize("edition, version, partitions", [
-    ("sql", "0.7.0", None), ("extension", "0.7.0", 1), pytest.param("sql", None, None, marks=LONG),
+    ("sql", LAST, None), ("extension", LAST, 1), pytest.param("sql", None, None, marks=LONG),
     *(pytest.param("extension", None, partitions, marks=LONG) for partitions in (1, 3))])
 def test_only_the_committed_entries_of_the_namespace_are_sent(server, edition, version, partitions):
     with new_database(server, install=False) as database, database.connect(APP) as db:
         if edition == "extension":
             installer, upgrade = SUPERUSER, "ALTER EXTENSION fence UPDATE"
-            wanted = f"VERSION '{version}'" if version else ""
             database.execute(SUPERUSER, f"""SET fence.entry_partitions = {partitions};
-                CREATE EXTENSION fence {wanted}; SELECT fence_grant_writer('{APP}')""")
+                {create_extension(server, version)}; SELECT fence_grant_writer('{APP}')""")
         else:
             installer, upgrade = INSTALLER, server.script.read_text()
             install_release(database, version) if version else server.install(database.name)

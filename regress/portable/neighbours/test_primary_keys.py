@@ -35,8 +35,7 @@ class Installed(Database):
         self.admin, self.upgrade = INSTALLER, server.script.read_text()
         if edition == "extension":
             self.admin, self.upgrade = SUPERUSER, "ALTER EXTENSION fence UPDATE"
-            self.execute(SUPERUSER, "CREATE EXTENSION fence" + (
-                f" VERSION '{version}'" if version else ""))
+            self.execute(SUPERUSER, release.create_extension(server, version))
         elif version:
             install_release(self, version)
         self.execute(self.admin, f"SELECT fence_grant_writer('{APP}', namespace)"
@@ -92,16 +91,6 @@ def test_no_call_waits_for_a_migrations_transaction(server: SqlServer, edition: 
         with migration.transaction():
             migration.execute(old.upgrade)
     assert old.keyless() == set()
-
-
-def test_a_session_that_may_have_the_earlier_library_keeps_its_table(server: SqlServer) -> None:
-    old, library = Installed(server, "extension", "0.5.0"), server.own["pkglibdir"] / "fence.so"
-    with old.connect(APP) as app:
-        began, = app.execute("SELECT extract(epoch FROM now())").fetchall()[0]
-        # The server reads a file's time in whole seconds.
-        wait_until(lambda: library.touch() or int(library.stat().st_ctime) > began)
-        old.execute(SUPERUSER, old.upgrade)
-    assert old.keyless() == {"access"}
 
 
 def test_two_unasserted_writes_in_one_microsecond_do_not_wait(server: SqlServer) -> None:

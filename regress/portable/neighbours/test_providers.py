@@ -5,7 +5,7 @@ import psycopg
 import pytest
 from portable.neighbours.checks import about_tables, printed, require
 from portable.sample import SUPERUSER, Database, claim
-from release import VERSIONS, A, catalog
+from release import VERSIONS, A, catalog, create_extension
 from sql_edition import APP, INSTALLER
 
 ALLOW = """ALTER DATABASE {0} SET session_preload_libraries = pgextwlist;
@@ -62,7 +62,7 @@ def test_pgextwlist_installs_and_updates_a_release_as_a_superuser_does(provider,
     require(provider, "pgextwlist")
     with provider.database(install=False) as allowed, provider.database(install=False) as plain:
         provider.sql(ALLOW.format(allowed))
-        for sql in f"CREATE EXTENSION fence VERSION '{version}'", "ALTER EXTENSION fence UPDATE":
+        for sql in create_extension(provider, version), "ALTER EXTENSION fence UPDATE":
             provider.sql_as(INSTALLER, sql, allowed)
             provider.sql(sql, plain)
             assert catalog(provider, allowed) == catalog(provider, plain)
