@@ -126,7 +126,7 @@ def test_released_files_are_unchanged():
 def test_no_version_is_compared_as_text():
     """As text, 0.10.0 comes before 0.2.0."""
     version = r"""["'`]v?\d+\.\d+\.\d+["'`]"""
-    compared = re.compile(rf"(?<![-=])[<>]=? {version}|{version} [<>]|compareTo\({version}")
+    compared = re.compile(rf"(?<![-=<])[<>]=? {version}|{version} [<>](?!>)|compareTo\({version}")
     assert compared.search("installed < " + "'0.4.0'")
     suffixes = ".py", ".js", ".go", ".java", ".cc", ".h", ".sql", ".awk"
     assert [path for path in sources.files(*suffixes)
