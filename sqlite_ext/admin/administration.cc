@@ -92,7 +92,7 @@ bool delete_released(Connection* connection, PurgeCall* call, Failure* failure) 
     LogState log;
     Maybe<Handover> last;
     if (!read_log(connection, key, nullptr, &log, failure) ||
-        !read_handover(connection, name, log.format, &last, failure)) {
+        !read_handover(connection, name, &last, failure)) {
       return false;
     }
     if (!may_purge_released(log.ownership(), last.value, call->before, log.end.last_ever())) {
@@ -113,22 +113,14 @@ bool purge_locked(Connection* connection, PurgeCall* call, int64_t* count,
                   Failure* failure) noexcept {
   call->before = purge_cutoff(now_ms(), call->age);
   NamespaceState state;
-  const auto remove = [&](const LogName& name) {
-    return forget_key(connection, name, state.format, failure);
-  };
+  const auto remove = [&](const LogName& name) { return forget_key(connection, name, failure); };
   if (!read_namespace(connection, call->ns, &state, failure) ||
       !check_generation(connection, state.generation, failure)) {
     return false;
   }
-  if (state.format >= campaigns_format &&
-      (!remove_expired_waiters(connection, state.seal_key, call->ns, failure) ||
-       !delete_released(connection, call, failure))) {
-    return false;
-  }
-  if (!merge_floors(connection, call, &state, count, failure)) {
-    return false;
-  }
-  if (state.format >= delegations_format &&
+  if (!remove_expired_waiters(connection, state.seal_key, call->ns, failure) ||
+      !delete_released(connection, call, failure) ||
+      !merge_floors(connection, call, &state, count, failure) ||
       !end_waits(connection, state.seal_key, call->ns, failure)) {
     return false;
   }
@@ -159,8 +151,7 @@ bool reset_locked(Connection* connection, const LogName& name, int64_t epoch, in
   log.record.reset_last = log.end.last_ever();
   // The epoch of the handover and the lease can be claimed again.
   return store_record(connection, name, &log, failure) &&
-         drop_handover(connection, name, log.format, failure) &&
-         drop_key_lease(connection, name, failure);
+         drop_handover(connection, name, failure) && drop_key_lease(connection, name, failure);
 }
 
 void log_reset(const LogName& name, int64_t before, int64_t epoch) noexcept {

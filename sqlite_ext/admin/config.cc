@@ -30,10 +30,7 @@ bool write_stored(Connection* connection, const SettingRule& rule, int64_t value
   const auto write = [&](WriteProgress*, Failure* failed) {
     StoredSetting before;
     Control control;
-    // An older library that shares the file would report the row as damage.
     if (!read_control(connection, &control, failed) ||
-        (std::strcmp(rule.name, "history_rows") == 0 &&
-         !check_supports(connection, history_format, rule.name, failed)) ||
         !read_stored_setting(connection, rule, &before, failed)) {
       return false;
     }
@@ -187,8 +184,8 @@ bool read_capabilities(Connection* connection, Capabilities* found, Failure* fai
     fault = installed == Installed::no ? &reasons::not_installed : &reasons::partly_installed;
   }
   int64_t number = format;
-  if (fault == nullptr && !is_known_format(format)) {
-    fault = &reasons::other_format;
+  if (fault == nullptr) {
+    fault = judge_format(format);
   }
   if (fault == nullptr) {
     Control control;

@@ -52,12 +52,15 @@ bool make_marker(Connection* connection, Failure* failure) noexcept {
 
 namespace {
 
+// The format that added fence_home_v1 and fence_life_v1, which always have a row.
+constexpr int64_t home_format = 4;
+
 bool store_new_rows(Connection* connection, int64_t format, Failure* failure) noexcept {
   Control control;
   control.format = format;
   sqlite3_randomness(sizeof control.seal_key.bytes, control.seal_key.bytes);
   return store_control(connection, control, false, failure) &&
-         (format < delegations_format || insert_home(connection, control.seal_key, failure));
+         (format < home_format || insert_home(connection, control.seal_key, failure));
 }
 
 // *format: that of a schema-only copy, which has the tables of one format and no row in any of
@@ -97,11 +100,11 @@ constexpr const char* replaced[] = {"fence_control_update", "fence_meta_update"}
 const Reason replaced_is_changed = {
     Code::guard_broken,
     "cannot upgrade because trigger %f is missing or modified, and the upgrade would hide that",
-    "find out what modified Fence's triggers and check the data with fence_verify, then run SELECT "
-    "fence_repair() and upgrade again"};
+    "find out what modified Fence's triggers; then run SELECT fence_repair(), upgrade again, and "
+    "check the data with fence_verify"};
 
 // Whoever changed it may have changed more: that is to be seen, not to be mended in passing.
-// Other objects stay as they are, and fence_verify names them after the upgrade as before.
+// Other objects stay as they are, and fence_verify names them after the upgrade.
 bool check_replaced(Connection* connection, Failure* failure) noexcept {
   SchemaCheck check;
   Difference found;
@@ -121,15 +124,10 @@ bool check_replaced(Connection* connection, Failure* failure) noexcept {
 }
 
 // The marker goes first: a trigger on what it makes a shadow table would not be read again.
-bool upgrade(Connection* connection, WriteProgress* progress, Failure* failure) noexcept {
-  Control control;
-  if (!look_at_control(connection, &control, failure)) {
-    return false;
-  }
+bool upgrade(Connection* connection, Control control, WriteProgress* progress,
+             Failure* failure) noexcept {
+  const OpenReader way_out(connection->db);
   const int64_t before = control.format;
-  if (before == file_format) {
-    return true;
-  }
   control.format = file_format;
   if (!check_replaced(connection, failure)) {
     return false;
@@ -146,8 +144,8 @@ bool upgrade(Connection* connection, WriteProgress* progress, Failure* failure) 
   }
   FENCE_FAILPOINT("upgrade.tables_made");
   return store_control(connection, control, true, failure) &&
-         (before >= delegations_format || insert_home(connection, control.seal_key, failure)) &&
-         write_protect_calls(connection, control.format, failure);
+         (before >= home_format || insert_home(connection, control.seal_key, failure)) &&
+         prepare_end(connection, failure);
 }
 
 bool complete_or_upgrade(Connection* connection, WriteProgress* progress,
@@ -160,14 +158,25 @@ bool complete_or_upgrade(Connection* connection, WriteProgress* progress,
     progress->partial = true;
     int repaired = 0;  // the shell's .schema adds a comment to each view
     if (!store_new_rows(connection, copied_format, failure) ||
-        !repair_locked(connection, &repaired, progress, failure) ||
-        !replay_protect_calls(connection, progress, failure)) {
+        !repair_locked(connection, &repaired, progress, failure)) {
       return false;
     }
   }
+  // The generation is not checked, so that an application can still open a restored file.
+  Control control;
+  if (!look_at_known_control(connection, &control, failure)) {
+    return false;
+  }
+  // Only an upgraded file can protect a table. A copy's registry is empty until the replay, so the
+  // view fence_protect_calls is rewritten from it last.
+  const bool is_older = control.format < file_format;
+  if ((is_older && !upgrade(connection, control, progress, failure)) ||
+      (copied_format != 0 && !replay_protect_calls(connection, progress, failure))) {
+    return false;
+  }
   const OpenReader way_out(connection->db);  // not before: SQLite drops no index beside a reader
-  return upgrade(connection, progress, failure) && mend_marker(connection, progress, failure) &&
-         prepare_end(connection, failure);
+  return (!is_older || write_protect_calls(connection, failure)) &&
+         mend_marker(connection, progress, failure) && prepare_end(connection, failure);
 }
 
 bool install_locked(Connection* connection, WriteProgress* progress, Failure* failure) noexcept {

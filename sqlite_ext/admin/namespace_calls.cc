@@ -55,7 +55,6 @@ bool read_call(int count, sqlite3_value** values, NamespaceCall* call, Failure* 
 bool check_unused(Connection* connection, const NamespaceState& state, std::string_view ns,
                   Failure* failure) noexcept {
   Control control;
-  control.format = state.format;
   control.seal_key = state.seal_key;
   Arena arena;
   ProtectionRow* rows = nullptr;
@@ -76,8 +75,7 @@ bool bind(Connection* connection, const NamespaceCall& call, NamespaceState* sta
   if (call.space == state->space.name()) {
     return true;
   }
-  if ((call.rule.in_space && !check_shards_format(state->format, failure)) ||
-      (state->space.bound() && !check_unused(connection, *state, call.ns, failure)) ||
+  if ((state->space.bound() && !check_unused(connection, *state, call.ns, failure)) ||
       (call.rule.in_space &&
        !mint_past_records(connection, *state, call.ns, call.space, failure))) {
     return false;

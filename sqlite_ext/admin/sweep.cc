@@ -36,8 +36,7 @@ class SweepCall {
   bool run(Failure* failure) noexcept {
     sweep_.now_ms = now_ms();
     sweep_.unix_us = sweep_.now_ms * 1000;
-    return check_supports(connection_, campaigns_format, "sweeps", failure) &&
-           read_namespace(connection_, name_.ns, &state_, failure) &&
+    return read_namespace(connection_, name_.ns, &state_, failure) &&
            check_generation(connection_, state_.generation, failure) &&
            passes(judge_sweep_rule(state_.rule), failure) &&
            read_lease_clock(connection_, &sweep_.lease_clock, failure) &&
@@ -78,7 +77,7 @@ class SweepCall {
 
   bool sweep_key(Failure* failure) noexcept {
     Maybe<Handover> handover;
-    if (!read_handover(connection_, name_, state_.format, &handover, failure)) {
+    if (!read_handover(connection_, name_, &handover, failure)) {
       return false;
     }
     if (!sweep_.is_old(handover.value)) {
@@ -119,7 +118,7 @@ class SweepCall {
     ++removed_;
     int64_t entries = 0;
     return (!log->lives() || end_life(connection_, name_, {}, log, &entries, failure)) &&
-           forget_key(connection_, name_, state_.format, failure);
+           forget_key(connection_, name_, failure);
   }
 
   Connection* connection_;

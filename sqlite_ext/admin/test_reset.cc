@@ -27,8 +27,7 @@ constexpr const char* delete_state =
     "DELETE FROM main.fence_delegation_v1; DELETE FROM main.fence_waiter_v1;"
     "DELETE FROM main.fence_token_floor_v1; DELETE FROM main.fence_request_v1;"
     "DELETE FROM main.fence_namespace_v1; DELETE FROM main.fence_shard_space_v1;"
-    "DELETE FROM main.fence_scope_v1";
-constexpr const char* delete_history = "DELETE FROM main.fence_history_v1";
+    "DELETE FROM main.fence_scope_v1; DELETE FROM main.fence_history_v1";
 
 // A row that mixes configuration with state. It is deleted and stored again without the state.
 template <typename Stored>
@@ -93,12 +92,11 @@ bool read_configuration(Connection* connection, Arena* arena, Configuration* kep
 
 // The triggers forbid these deletions even to Fence. Switching them off affects only this
 // connection, and SQLite prepares every statement again after each switch.
-bool delete_without_triggers(Connection* connection, int64_t format, Failure* failure) noexcept {
+bool delete_without_triggers(Connection* connection, Failure* failure) noexcept {
   int enabled = 1;
   sqlite3_db_config(connection->db, SQLITE_DBCONFIG_ENABLE_TRIGGER, -1, &enabled);
   sqlite3_db_config(connection->db, SQLITE_DBCONFIG_ENABLE_TRIGGER, 0, nullptr);
-  const bool done = run_script(connection, delete_state, failure) &&
-                    (format < history_format || run_script(connection, delete_history, failure));
+  const bool done = run_script(connection, delete_state, failure);
   sqlite3_db_config(connection->db, SQLITE_DBCONFIG_ENABLE_TRIGGER, enabled, nullptr);
   return done;
 }
@@ -150,7 +148,6 @@ bool reset_locked(Connection* connection, Arena* arena, WriteProgress* progress,
                   Failure* failure) noexcept {
   Configuration kept;
   if (!complete_copy(connection, progress, failure) ||
-      !check_supports(connection, table_settings_format, "fence_test_reset", failure) ||
       !read_configuration(connection, arena, &kept, failure)) {
     return false;
   }
@@ -163,7 +160,7 @@ bool reset_locked(Connection* connection, Arena* arena, WriteProgress* progress,
     failure->pass_on(connection->db, sqlite3_extended_errcode(connection->db));
     return false;
   }
-  return delete_without_triggers(connection, kept.home.control.format, failure) &&
+  return delete_without_triggers(connection, failure) &&
          store_configuration(connection, kept, failure) &&
          adopt_file(connection, &kept.home, failure) && prepare_end(connection, failure);
 }

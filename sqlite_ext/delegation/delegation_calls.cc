@@ -73,7 +73,7 @@ void delegation_grant(sqlite3_context* context, int count, sqlite3_value** value
   const CallScope scope(connection, &failure);
   if (!scope.entered() || !read_grant(connection, count, values, &call, &failure) ||
       !check_no_transaction(connection, &failure) || !check_can_wait(connection, call, &failure) ||
-      !check_key_fits(connection, call.lock.name.key, &failure) || !grant.run(&failure)) {
+      !grant.run(&failure)) {
     name_lock(call.lock.name, &failure);
     failure.raise(context);
     return;

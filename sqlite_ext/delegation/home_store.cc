@@ -23,10 +23,6 @@ const Reason corrupt_delegations = {
 
 namespace {
 
-const Reason old_format = {Code::configuration,
-                           "file has Fence format %n, which does not support record locks",
-                           "run SELECT fence_install() to upgrade the file"};
-
 // Columns of Sql::read_home; those of home and life are counted from their first.
 enum Column : int { col_format, col_seal_key, col_generation, col_home, col_life = col_home + 8 };
 enum HomeColumn : int {
@@ -103,24 +99,7 @@ bool take_life(sqlite3_stmt* row, int first, const SealKey& seal_key, Life* life
          (seal == seal_life(seal_key, *life) || !layer(Layer::record_seal));
 }
 
-bool check_delegations_format(int64_t format, Failure* failure) noexcept {
-  if (format >= delegations_format) {
-    return true;
-  }
-  failure->refuse(old_format, format);
-  return false;
-}
-
 namespace {
-
-// An older format has no such tables, which looks as if they were gone.
-void refuse_without_home(Connection* connection, int rc, Failure* failure) noexcept {
-  Control control;
-  if (look_at_control(connection, &control, failure) &&
-      check_delegations_format(control.format, failure)) {
-    refuse_missing_row(connection, rc, failure);
-  }
-}
 
 bool copy_text(Arena* arena, std::string_view* text) noexcept {
   const char* copy = arena->copy(*text);
@@ -140,13 +119,12 @@ bool copy_names(Arena* arena, NameList* names) noexcept {
 bool read_home(Connection* connection, Arena* arena, Home* home, Failure* failure) noexcept {
   Use use(connection, Sql::read_home);
   if (!use.step()) {
-    refuse_without_home(connection, use.rc(), failure);
+    refuse_missing_row(connection, use.rc(), failure);
     return false;
   }
   sqlite3_stmt* row = use.get();
   Control* control = &home->control;
-  control->format = sqlite3_column_int64(row, col_format);
-  if (!check_format(control->format, failure)) {
+  if (!check_format(sqlite3_column_int64(row, col_format), failure)) {
     return false;
   }
   if (!read_16_bytes(row, col_seal_key, control->seal_key.bytes) ||

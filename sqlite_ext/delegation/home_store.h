@@ -30,12 +30,9 @@ struct Home {
   bool arbitrates(const LockName& name) const noexcept { return home_of(name) == stored.name; }
 };
 
-// Reads all of it; its texts lie in the arena. ZF012 where the file's format knows no record locks,
+// Reads all of it; its texts lie in the arena. ZF012 for a file of another format,
 // ZF019 where a value cannot be. A call that acts asks check_generation as well.
 bool read_home(Connection* connection, Arena* arena, Home* home, Failure* failure) noexcept;
-
-// ZF012 likewise.
-bool check_delegations_format(int64_t format, Failure* failure) noexcept;
 
 // For a file that has neither yet.
 bool insert_home(Connection* connection, const SealKey& seal_key, Failure* failure) noexcept;

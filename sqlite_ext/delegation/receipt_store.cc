@@ -86,26 +86,20 @@ bool delete_expired(Connection* connection, const SealKey& seal_key, const Momen
 
 }  // namespace
 
-bool read_receipt(Connection* connection, const Control& control, const RequestMark& mark,
+bool read_receipt(Connection* connection, const SealKey& seal_key, const RequestMark& mark,
                   GrantReceipt* receipt, Failure* failure) noexcept {
   *receipt = GrantReceipt();
-  if (control.format < receipts_format) {
-    return true;
-  }
   Use use(connection, Sql::read_receipt);
   if (use.ready()) {
     bind_field(use.get(), 1, blob_field(mark.bytes, sizeof mark.bytes));
   }
-  return take_receipt(connection, &use, control.seal_key, receipt, failure);
+  return take_receipt(connection, &use, seal_key, receipt, failure);
 }
 
-bool store_receipt(Connection* connection, const Control& control, const RequestMark& mark,
+bool store_receipt(Connection* connection, const SealKey& seal_key, const RequestMark& mark,
                    const GrantReceipt& receipt, const Moment& moment, Failure* failure) noexcept {
-  if (control.format < receipts_format) {
-    return true;
-  }
-  const Seal seal = seal_receipt(control.seal_key, mark, receipt);
-  return delete_expired(connection, control.seal_key, moment, failure) &&
+  const Seal seal = seal_receipt(seal_key, mark, receipt);
+  return delete_expired(connection, seal_key, moment, failure) &&
          write_receipt(connection, Sql::insert_receipt, mark, receipt,
                        blob_field(seal.bytes, sizeof seal.bytes), failure);
 }

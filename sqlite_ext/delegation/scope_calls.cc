@@ -136,9 +136,7 @@ void delegation_accept(sqlite3_context* context, int, sqlite3_value** values) {
   read_token(values[3], &call.by);
   if (!scope.entered() || !read_lock_name(connection, values, &call.name, &failure) ||
       !read_holder(values[2], &call.by.holder, &failure) ||
-      !check_no_transaction(connection, &failure) ||
-      !check_key_fits(connection, call.name.key, &failure) ||
-      !run_alone(connection, write, &failure)) {
+      !check_no_transaction(connection, &failure) || !run_alone(connection, write, &failure)) {
     name_lock(call.name, &failure);
     failure.raise(context);
     return;

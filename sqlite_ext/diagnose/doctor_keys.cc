@@ -48,8 +48,7 @@ bool find_idle_keys(Connection* connection, Diagnosis* diagnosis, Failure* failu
     return false;
   }
   Walk walk;
-  bool read =
-      !sound || control.format < campaigns_format || walk.start(connection, idle_keys, {}, failure);
+  bool read = !sound || walk.start(connection, idle_keys, {}, failure);
   for (; read && walk.at_row(); read = walk.advance(failure)) {
     std::string_view ns;
     if (read_text(walk.row(), 0, &ns)) {

@@ -106,9 +106,9 @@ inline constexpr WeaknessRule weakness_rules[] = {
     {Weakness::not_installed, "error", "Fence is not installed in this file"},
     {Weakness::control_row, "error",
      "control row is corrupt or was modified outside Fence, so all calls are refused"},
-    {Weakness::format_older, "info",
-     "has the older Fence format %s, so newer functions are refused and some fixes do not apply "
-     "(upgrade once no older version of Fence uses the file)"},
+    {Weakness::format_older, "error",
+     "has the older Fence format %s, so calls are refused until it is upgraded (first stop the "
+     "programs that use the file, and back it up)"},
     {Weakness::format_newer, "error", "has the newer Fence format %s, so all calls are refused"},
     {Weakness::generation, "error", "is an outdated copy at generation %s"},
     {Weakness::own_table_missing, "error", "is missing"},

@@ -2,7 +2,6 @@
 #include "core/base/text_sink.h"
 #include "core/state/lineage.h"
 #include "sqlite_ext/base/arena.h"
-#include "sqlite_ext/base/row.h"
 #include "sqlite_ext/diagnose/doctor.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/file_format.h"
@@ -15,21 +14,19 @@ namespace {
 struct FileState {
   Installed installed = Installed::no;
   bool sound = false;  // and its control row is
-  bool newer = false;
-  int64_t format = 0;
-  Control control;
+  Control control;     // Its format is read even if the rest of the row is not sound.
 };
 
 bool read_state(Connection* connection, FileState* state, Failure* failure) noexcept {
-  Walk row;
-  if (!find_installed(connection, &state->installed, failure) ||
-      !row.start(connection, "SELECT format FROM main.fence_control_v1", {}, failure)) {
+  if (!find_installed(connection, &state->installed, failure)) {
     return false;
   }
-  state->newer =
-      row.at_row() && read_integer(row.row(), 0, &state->format) && state->format > file_format;
-  row.stop();
-  return read_sound_control(connection, &state->control, &state->sound, failure);
+  Failure refused;
+  state->sound = look_at_known_control(connection, &state->control, &refused);
+  if (!state->sound && refused.code() == Code::none) {
+    *failure = refused;
+  }
+  return !failure->failed();
 }
 
 // Which of the four kinds of an object: its number among them is that of Differs.
@@ -131,10 +128,10 @@ bool find_schema_faults(Connection* connection, Diagnosis* diagnosis, Failure* f
     about_file(Weakness::not_installed, "SELECT fence_install()");
     return true;
   }
-  if (state.newer) {
+  if (state.control.format > file_format) {
     about_file(Weakness::format_newer,
                "-- load the version of Fence that wrote the file, or a newer one");
-    diagnosis->detail("%lld", static_cast<long long>(state.format));
+    diagnosis->detail("%lld", static_cast<long long>(state.control.format));
     return true;
   }
   const bool whole = state.installed == Installed::yes;

@@ -235,9 +235,8 @@ bool find_shard_faults(Connection* connection, Diagnosis* diagnosis, Failure* fa
   if (!read_sound_control(connection, &control, &sound, failure)) {
     return false;
   }
-  return !sound || control.format < shards_format ||
-         (look_at_bindings(connection, diagnosis, failure) &&
-          look_at_spaces(connection, control, diagnosis, failure));
+  return !sound || (look_at_bindings(connection, diagnosis, failure) &&
+                    look_at_spaces(connection, control, diagnosis, failure));
 }
 
 // What fence_doctor finds of record locks: can anybody be granted one here?
@@ -294,7 +293,7 @@ bool find_lock_faults(Connection* connection, Diagnosis* diagnosis, Failure* fai
   if (!read_sound_control(connection, &control, &sound, failure)) {
     return false;
   }
-  if (!sound || control.format < delegations_format) {
+  if (!sound) {
     return true;
   }
   if (!find_changed(connection, control, &changed, failure)) {

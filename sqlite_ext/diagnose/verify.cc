@@ -111,11 +111,11 @@ bool Verifier::start_phase(Phase phase, Failure* failure) noexcept {
       return start_protections(failure);
     case Phase::shards:
       // They belong to no namespace.
-      return !looks_at_all() || format_ < shards_format || shards_.start(connection_, failure);
+      return !looks_at_all() || shards_.start(connection_, failure);
     case Phase::locks:
-      return !looks_at_all() || format_ < delegations_format || locks_.start(connection_, failure);
+      return !looks_at_all() || locks_.start(connection_, failure);
     case Phase::leases:
-      return format_ < leases_format || leases_.start(connection_, failure, range_);
+      return leases_.start(connection_, failure, range_);
     case Phase::keys:
       return keys_.start(connection_, range_, failure);
     case Phase::schema:
@@ -157,7 +157,11 @@ VerifyStep Verifier::check_control(Failure* failure) noexcept {
     return VerifyStep::done;
   }
   int64_t generation = 0;
-  const bool known = read_integer(walk_.row(), 0, &format_) && is_known_format(format_);
+  int64_t format = 0;
+  const bool known = read_integer(walk_.row(), 0, &format) && is_known_format(format);
+  if (known && !check_format(format, failure)) {
+    return VerifyStep::failed;
+  }
   context_.seals_known = read_16_bytes(walk_.row(), 1, context_.seal_key.bytes);
   if (!context_.seals_known) {
     report_.add(Problem::seal_key_impossible);
@@ -230,9 +234,8 @@ void Verifier::judge_rule(sqlite3_stmt* row, std::string_view ns) noexcept {
   std::string_view space;
   Seal seal{};
   const bool free = sqlite3_column_type(row, namespace_space_column) == SQLITE_NULL;
-  const bool space_known =
-      free || (format_ >= shards_format && read_text(row, namespace_space_column, &space) &&
-               check_name(space) == NameFault::none);
+  const bool space_known = free || (read_text(row, namespace_space_column, &space) &&
+                                    check_name(space) == NameFault::none);
   const bool mode_known =
       read_text(row, namespace_mode_column, &mode) && parse_mode(mode, &rule.mode);
   const bool floor_known =
@@ -259,7 +262,6 @@ void Verifier::judge_rule(sqlite3_stmt* row, std::string_view ns) noexcept {
 // Of one key alone it is not the question, as with namespaces.
 bool Verifier::start_protections(Failure* failure) noexcept {
   Control control;
-  control.format = format_;
   control.seal_key = context_.seal_key;
   ProtectionRow* rows = nullptr;
   Failure unread;

@@ -52,7 +52,6 @@ class Verifier {
   char object_[256] = {0};
   VerifyReport report_;
   VerifyContext context_;
-  int64_t format_ = 0;
   Arena arena_;
   const ProtectionRow* protection_ = nullptr;  // the next to look at
   bool protections_readable_ = true;

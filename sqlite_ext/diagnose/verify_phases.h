@@ -13,7 +13,6 @@ namespace fence {
 template <typename Self, typename Phase>
 class PhasedWalk {
  public:
-  // The file must be of a format that has the tables.
   bool start(Connection* connection, Failure* failure, const VerifyRange& range = {}) noexcept {
     connection_ = connection;
     range_ = range;

@@ -67,7 +67,6 @@ struct Connection {
 
   // What the application has seen: a file of a lower generation is an older copy.
   int64_t min_generation = 0;
-  int64_t claimed_format = 0;  // the file's at the latest claim; see read_claimed_log
   Evidence evidence;
   BootId boot;  // of this life of the machine; zeros: not yet read
   FileStatus file_status;

@@ -5,7 +5,7 @@
 
 namespace fence {
 
-static_assert(oldest_format == 1 && file_format == 7, "as other_format says");
+static_assert(file_format == 7, "older_format and unknown_format name it");
 
 namespace reasons {
 const Reason not_installed = {Code::configuration, "Fence is not installed in this file",
@@ -15,8 +15,12 @@ const Reason partly_installed = {
     "some of Fence's internal tables are missing from this file or have lost their rows",
     "run SELECT fence_install() if this is a schema-only copy; otherwise restore the file from a "
     "backup"};
-const Reason other_format = {
-    Code::configuration, "file has Fence format %n, but this version supports only formats 1 to 7",
+const Reason older_format = {Code::configuration,
+                             "file has Fence format %n, but this version requires format 7",
+                             "stop the programs that use the file, back it up, and run SELECT "
+                             "fence_install() to upgrade it"};
+const Reason unknown_format = {
+    Code::configuration, "file has Fence format %n, but this version knows only formats 1 to 7",
     "load the version of Fence that wrote the file, or a newer one"};
 const Reason marker_missing = {
     Code::configuration, "table \"fence\" is missing or precedes Fence's triggers in the schema",
@@ -59,6 +63,11 @@ void refuse_unreadable(Connection* connection, int rc, Failure* failure) noexcep
     failure->pass_on(connection->db, rc);
     return;
   }
+  // A table that only a later format has is missing for that reason, and not through damage.
+  if (Use use(connection, Sql::format);
+      use.step() && !check_format(sqlite3_column_int64(use.get(), 0), failure)) {
+    return;
+  }
   Installed installed = Installed::no;
   if (find_installed(connection, &installed, failure)) {
     failure->refuse(installed == Installed::no       ? reasons::not_installed
@@ -75,12 +84,19 @@ void refuse_missing_row(Connection* connection, int rc, Failure* failure) noexce
   }
 }
 
-bool check_format(int64_t format, Failure* failure) noexcept {
-  if (is_known_format(format)) {
-    return true;
+const Reason* judge_format(int64_t format) noexcept {
+  if (format == file_format) {
+    return nullptr;
   }
-  failure->refuse(reasons::other_format, format);
-  return false;
+  return is_known_format(format) ? &reasons::older_format : &reasons::unknown_format;
+}
+
+bool check_format(int64_t format, Failure* failure) noexcept {
+  const Reason* reason = judge_format(format);
+  if (reason != nullptr) {
+    failure->refuse(*reason, format);
+  }
+  return reason == nullptr;
 }
 
 bool marker_stands(Connection* connection, bool* stands, Failure* failure) noexcept {
@@ -106,36 +122,6 @@ bool read_format(Connection* connection, int64_t* format, Failure* failure) noex
 bool check_installed(Connection* connection, Failure* failure) noexcept {
   int64_t format = 0;
   return read_format(connection, &format, failure) && check_format(format, failure);
-}
-
-bool check_supports(Connection* connection, int64_t least_format, const char* feature,
-                    Failure* failure) noexcept {
-  static const Reason too_old = {Code::configuration,
-                                 "file has Fence format %n, which does not support %f",
-                                 "run SELECT fence_install() to upgrade the file"};
-  Refusal refusal;
-  if (!read_format(connection, &refusal.number, failure) ||
-      !check_format(refusal.number, failure)) {
-    return false;
-  }
-  if (refusal.number < least_format) {
-    refusal.reason = &too_old;
-    refusal.fault = feature;
-    failure->refuse(refusal);
-  }
-  return !refusal.refused();
-}
-
-bool check_leases_format(Connection* connection, Failure* failure) noexcept {
-  return check_supports(connection, leases_format, "leases or keys longer than 255 bytes", failure);
-}
-
-bool check_campaigns_format(Connection* connection, Failure* failure) noexcept {
-  return check_supports(connection, campaigns_format, "campaigns", failure);
-}
-
-bool check_key_fits(Connection* connection, std::string_view key, Failure* failure) noexcept {
-  return key.size() <= longest_name || check_leases_format(connection, failure);
 }
 
 }  // namespace fence

@@ -8,26 +8,14 @@ namespace fence {
 
 struct Connection;
 
-// The file format of new files, and the oldest that this build reads and writes. What a format
-// adds to the one before it is in a script of its own (migrations/sqlite).
+// The only format that this build serves. fence_install() upgrades the older ones, by the steps in
+// migrations/sqlite.
 constexpr int64_t file_format = 7;
-constexpr int64_t oldest_format = 1;
-// The first that knows tables of the application.
-constexpr int64_t protected_format = 2;
-// And shard spaces.
-constexpr int64_t shards_format = 3;
-// And record locks.
-constexpr int64_t delegations_format = 4;
-// And the receipts of grants.
-constexpr int64_t receipts_format = 5;
-// And leases on keys, and keys of more than 255 bytes.
-constexpr int64_t leases_format = 5;
-// And campaigns and labels.
-constexpr int64_t campaigns_format = 6;
-// And the settings of protected tables.
-constexpr int64_t table_settings_format = 6;
-// And the history of keys.
-constexpr int64_t history_format = 7;
+
+// Can fence_install() bring a file of that format to file_format, or is it there already?
+constexpr bool is_known_format(int64_t format) noexcept {
+  return format >= 1 && format <= file_format;
+}
 
 // Is main's text stored as UTF-8? Else it is UTF-16.
 bool is_utf8_file(Connection* connection, bool* utf8, Failure* failure) noexcept;
@@ -38,8 +26,8 @@ enum class Installed : unsigned char { no, yes, partly };
 bool find_installed(Connection* connection, Installed* installed, Failure* failure) noexcept;
 
 // Fails a call that could not read Fence's tables (rc, the connection's last
-// error): ZF012 where Fence is not installed or the application's authorizer
-// forbids it, ZF020 where tables are missing, else SQLite's own error.
+// error): ZF012 where Fence is not installed, the file has another format or the application's
+// authorizer forbids it, ZF020 where tables are missing, else SQLite's own error.
 void refuse_unreadable(Connection* connection, int rc, Failure* failure) noexcept;
 
 // The same for a call that has found no row where Fence always has one.
@@ -51,31 +39,20 @@ bool marker_stands(Connection* connection, bool* stands, Failure* failure) noexc
 // The file format of main, which must have Fence installed.
 bool read_format(Connection* connection, int64_t* format, Failure* failure) noexcept;
 
-// Does this build read and write files of that format?
-// Older formats stay writable, so that processes can be upgraded one at a time.
-constexpr bool is_known_format(int64_t format) noexcept {
-  return format >= oldest_format && format <= file_format;
-}
+// Why a file of that format is not served, or nullptr if it is.
+const Reason* judge_format(int64_t format) noexcept;
 
-// Fails with ZF012 where Fence is not installed or the format is not ours.
-bool check_installed(Connection* connection, Failure* failure) noexcept;
+// Fails with ZF012 unless the format is file_format. Each reader of the control row calls this.
 bool check_format(int64_t format, Failure* failure) noexcept;
 
-// Fails with ZF012, which names the feature, in a file of an older format.
-bool check_supports(Connection* connection, int64_t least_format, const char* feature,
-                    Failure* failure) noexcept;
-// Fails with ZF012 in a file older than leases_format.
-bool check_leases_format(Connection* connection, Failure* failure) noexcept;
-// Likewise for campaigns_format.
-bool check_campaigns_format(Connection* connection, Failure* failure) noexcept;
-// As check_leases_format, before a long key is first stored: Fence 0.1.0 may still use the file,
-// and would report the row as corrupt.
-bool check_key_fits(Connection* connection, std::string_view key, Failure* failure) noexcept;
+// Reads main's format and checks it, for a call that does not otherwise read the control row.
+bool check_installed(Connection* connection, Failure* failure) noexcept;
 
 namespace reasons {
 extern const Reason not_installed;
 extern const Reason partly_installed;
-extern const Reason other_format;
+extern const Reason older_format;
+extern const Reason unknown_format;
 extern const Reason marker_missing;
 }  // namespace reasons
 

@@ -30,7 +30,7 @@ bool Campaign::read_terms(int count, sqlite3_value** values, Failure* failure) n
 }
 
 CampaignStep Campaign::choose_step() const noexcept {
-  if (candidacy_ == Candidacy::none) {
+  if (!is_candidate_) {
     return CampaignStep::wait;
   }
   Poll found;
@@ -41,10 +41,7 @@ CampaignStep Campaign::choose_step() const noexcept {
   if (key_.has_place()) {
     found.silent_ms = silent_ms(key_.own, key_.state.now_ms());
   }
-  const CampaignStep step = judge_poll(found);
-  return step == CampaignStep::write_place && candidacy_ == Candidacy::without_place
-             ? CampaignStep::wait
-             : step;
+  return judge_poll(found);
 }
 
 // The answer to the campaign that won may have been lost before its commit was flushed.
@@ -105,9 +102,9 @@ void fence_campaign(sqlite3_context* context, int count, sqlite3_value** values)
   Campaign campaign(connection);
   Failure failure;
   const CallScope scope(connection, &failure);
-  const auto admit = [&](Candidacy* candidacy, Failure* refused) {
-    *candidacy = Candidacy::in_line;
-    return check_campaigns_format(connection, refused);
+  const auto admit = [](bool* is_candidate, Failure*) {
+    *is_candidate = true;
+    return true;
   };
   const auto won = [](Failure*) { return true; };
   if (!scope.entered() || !campaign.read_candidate(values, &failure) ||

@@ -7,9 +7,6 @@
 
 namespace fence {
 
-// What a poll may do for its writer.
-enum class Candidacy : unsigned char { none, without_place, in_line };
-
 class Campaign {
  public:
   explicit Campaign(Connection* connection) noexcept : connection_(connection), key_(name_) {}
@@ -19,8 +16,8 @@ class Campaign {
   // The arguments lease_ms and label, if the call has that many.
   bool read_terms(int count, sqlite3_value** values, Failure* failure) noexcept;
 
-  // Calls admit(Candidacy*, Failure*) after each read of the key, and won(Failure*) after a win.
-  // Both run under the lock that takes the key, so what admit has read still holds in won, and
+  // Calls admit(bool* is_candidate, Failure*) after each read of the key, and won(Failure*) after a
+  // win. Both run under the lock that takes the key, so what admit has read still holds in won, and
   // what won writes commits with the epoch.
   template <typename Admit, typename Won>
   bool poll(Admit admit, Won won, Failure* failure) noexcept;
@@ -38,7 +35,7 @@ class Campaign {
   bool wins() const noexcept { return step_ == CampaignStep::renew || step_ == CampaignStep::take; }
   // A new run is flushed, so that leases from before it expire.
   bool must_flush() const noexcept {
-    return wins() || (candidacy_ != Candidacy::none && !key_.state.run_recorded());
+    return wins() || (is_candidate_ && !key_.state.run_recorded());
   }
 
   bool repeat(Failure* failure) noexcept;
@@ -52,14 +49,14 @@ class Campaign {
   std::string_view label_;
   Takeover key_;
   // As of the latest read of the key.
-  Candidacy candidacy_ = Candidacy::none;
+  bool is_candidate_ = false;
   CampaignStep step_ = CampaignStep::wait;
 };
 
 template <typename Admit, typename Won>
 bool Campaign::poll(Admit admit, Won won, Failure* failure) noexcept {
   const auto read_key = [&](Failure* refused) {
-    if (!key_.read(connection_, {0, writer_}, refused) || !admit(&candidacy_, refused)) {
+    if (!key_.read(connection_, {0, writer_}, refused) || !admit(&is_candidate_, refused)) {
       return false;
     }
     step_ = choose_step();

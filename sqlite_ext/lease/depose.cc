@@ -23,7 +23,7 @@ bool depose_locked(Connection* connection, Depose* call, WriteProgress* progress
                    Failure* failure) noexcept {
   LogState log;
   if (!read_log(connection, {call->name, {}}, nullptr, &log, failure) ||
-      !passes(judge_acquire_rule(log.rule), failure) || !check_leases_format(connection, failure)) {
+      !passes(judge_acquire_rule(log.rule), failure)) {
     return false;
   }
   const Record record = log.ownership();

@@ -95,12 +95,10 @@ bool poll_job(Connection* connection, const JobRequest& request, Campaign* campa
               JobVerdict* verdict, Failure* failure) noexcept {
   JobMarks marks;
   int64_t epoch_before = 0;
-  const auto admit = [&](Candidacy* candidacy, Failure* refused) {
-    int64_t format = 0;
+  const auto admit = [&](bool* is_candidate, Failure* refused) {
     marks = {};
     epoch_before = campaign->log().lives() ? campaign->log().record.epoch : 0;
-    if (!check_leases_format(connection, refused) || !read_format(connection, &format, refused) ||
-        !find_marks(connection, campaign->name(), campaign->log(), &marks, refused)) {
+    if (!find_marks(connection, campaign->name(), campaign->log(), &marks, refused)) {
       return false;
     }
     *verdict = judge_job(request, marks, now_ms());
@@ -108,10 +106,7 @@ bool poll_job(Connection* connection, const JobRequest& request, Campaign* campa
       refused->refuse(verdict->refusal());
       return false;
     }
-    // A file that was not upgraded has no line, so its jobs wait without a place.
-    const Candidacy if_due =
-        format < campaigns_format ? Candidacy::without_place : Candidacy::in_line;
-    *candidacy = verdict->state == JobState::due ? if_due : Candidacy::none;
+    *is_candidate = verdict->state == JobState::due;
     return true;
   };
   const auto note_attempt = [&](Failure* refused) {

@@ -45,8 +45,7 @@ bool read_lease_clock(Connection* connection, LeaseClock* clock, Failure* failur
 bool LeaseState::read(Connection* connection, const LogName& name, const LogState& log,
                       Failure* failure) noexcept {
   arena_.clear();
-  if (!check_leases_format(connection, failure) ||
-      !read_home(connection, &arena_, &home_, failure) ||
+  if (!read_home(connection, &arena_, &home_, failure) ||
       !is_current_life(connection, home_.life, &run_recorded_, failure) ||
       !read_key_lease(connection, name, log, &lease_, failure)) {
     return false;

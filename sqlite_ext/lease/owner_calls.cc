@@ -68,7 +68,8 @@ bool renew_many(Connection* connection, const ItemList<Renewed>& list, int64_t l
   };
   const auto run = [&](bool can_flush) {
     const auto write = [&](WriteProgress* progress, Failure*) {
-      bool goes_on = check_leases_format(connection, failure);
+      // Otherwise the file's refusal would be reported as each key's own.
+      bool goes_on = check_installed(connection, failure);
       for (int i = 0; goes_on && i < list.count; ++i) {
         goes_on = renew_one(&list.items[i], can_flush, progress);
       }
@@ -102,8 +103,7 @@ bool release(Connection* connection, const OwnerCall& call, bool* owned,
   const auto judge = [](Failure*) { return true; };
   const auto write = [&](WriteProgress*, Failure* refused) {
     LogState log;
-    if (!check_leases_format(connection, refused) ||
-        !read_log(connection, call, judge_owner_mode, &log, refused)) {
+    if (!read_log(connection, call, judge_owner_mode, &log, refused)) {
       return false;
     }
     *owned = judge_owner(log.ownership(), call.claimant) == nullptr;

@@ -28,7 +28,7 @@ bool Takeover::read(Connection* connection, const Candidate& candidate, Failure*
 
 bool Takeover::read_times(Connection* connection, Failure* failure) noexcept {
   Maybe<Handover> last;
-  if (!read_handover(connection, name_, log.format, &last, failure)) {
+  if (!read_handover(connection, name_, &last, failure)) {
     return false;
   }
   const bool current = last.value.describes(log.ownership());
@@ -116,8 +116,8 @@ bool Takeover::take(Connection* connection, const WriterHash& writer, int64_t le
          record_takeover(connection, call, own_label, log, failure) &&
          take_over(connection, call, &log, failure) &&
          state.extend(connection, name_, log, lease_ms, failure) &&
-         store_handover(connection, name_, log.format,
-                        {call.claimant.epoch, now_ms(), false, Label(own_label)}, failure) &&
+         store_handover(connection, name_, {call.claimant.epoch, now_ms(), false, Label(own_label)},
+                        failure) &&
          remember_claim(connection, call, failure);
 }
 

@@ -153,7 +153,7 @@ bool assert_shard(Connection* connection, const ShardCall& call, Failure* failur
   Control control;
   StoredSpace space;
   if (!begin_in_block(connection, call.owner, failure) ||
-      !look_at_shards_control(connection, &control, failure) ||
+      !look_at_control(connection, &control, failure) ||
       !read_space(connection, control.seal_key, call.space, &space, failure)) {
     return false;
   }

@@ -96,8 +96,7 @@ bool read_call(Connection* connection, int count, sqlite3_value** values, Protec
   }
   if (count > 3 && sqlite3_value_type(values[3]) != SQLITE_NULL) {
     std::string_view key;
-    if (!read_text_key(values[3], reasons::bad_constant_key, &key, failure) ||
-        !check_key_fits(connection, key, failure)) {
+    if (!read_text_key(values[3], reasons::bad_constant_key, &key, failure)) {
       return false;
     }
     wanted->key = key;
@@ -151,22 +150,15 @@ bool find_renamed(const ProtectionRow* rows, const SchemaRows& schema, const cha
   return true;
 }
 
-// By shard is by nobody where the namespace has no shards, and by delegation where the file's
-// format knows none.
+// By shard is by nobody where the namespace has no shards.
 bool check_has_space(Connection* connection, ProtectCall* call, const char* table,
                      Failure* failure) noexcept {
-  if (call->wanted.authority == Authority::epoch || call->source != Source::caller) {
+  if (call->wanted.authority != Authority::shard || call->source != Source::caller) {
     return true;
   }
   NamespaceState state;
-  if (!read_namespace(connection, call->wanted.ns, &state, failure) ||
-      !(call->wanted.authority == Authority::delegation
-            ? check_delegations_format(state.format, failure)
-            : check_shards_format(state.format, failure))) {
+  if (!read_namespace(connection, call->wanted.ns, &state, failure)) {
     return false;
-  }
-  if (call->wanted.authority != Authority::shard) {
-    return true;
   }
   if (state.space.bound()) {
     return true;
@@ -184,7 +176,7 @@ bool protect_locked(Connection* connection, ProtectCall* call, WriteProgress* pr
   SchemaRows schema;
   TableShape shape;
   ProtectionSql sql;
-  if (!read_control(connection, &control, failure) || !check_protects(control, failure) ||
+  if (!read_control(connection, &control, failure) ||
       !read_protections(connection, control, call->arena, &rows, failure) ||
       !schema.read(connection, failure) ||
       !(call->source != Source::caller
@@ -199,10 +191,8 @@ bool protect_locked(Connection* connection, ProtectCall* call, WriteProgress* pr
   if (call->source == Source::caller && earlier != nullptr) {
     call->wanted.settings = earlier->stored.settings;
   }
-  const KeyFunction key_function =
-      control.format < table_settings_format ? KeyFunction::raising : KeyFunction::deferring;
-  if (!sql.make(connection, call->wanted, shape, identity_of(control.seal_key), key_function,
-                failure)) {
+  if (!sql.make(connection, call->wanted, shape, identity_of(control.seal_key),
+                KeyFunction::deferring, failure)) {
     return false;
   }
   if (sql.fault() != nullptr) {
@@ -228,8 +218,7 @@ bool protect_locked(Connection* connection, ProtectCall* call, WriteProgress* pr
   const OpenReader way_out(connection->db);  // not before: with one SQLite drops no index
   return make_parts(connection, sql, failure) &&
          store_protection(connection, control, stored, before != nullptr, failure) &&
-         (call->source == Source::copy ||
-          write_protect_calls(connection, control.format, failure)) &&
+         (call->source == Source::copy || write_protect_calls(connection, failure)) &&
          prepare_end(connection, failure);
 }
 
@@ -250,7 +239,7 @@ bool unprotect_locked(Connection* connection, std::string_view relation, bool ha
   }
   return table != nullptr && drop_parts(connection, Parts::on_and_of, table, failure) &&
          remove_protections(connection, found.control, found.rows, table, nullptr, failure) &&
-         write_protect_calls(connection, found.control.format, failure);
+         write_protect_calls(connection, failure);
 }
 
 bool needs_repair(const TableState& state) noexcept {
@@ -278,7 +267,6 @@ bool read_relation(sqlite3_value* value, std::string_view* relation, Failure* fa
 bool find_named_protection(Connection* connection, std::string_view relation, Arena* arena,
                            NamedProtection* found, Failure* failure) noexcept {
   if (!read_control(connection, &found->control, failure) ||
-      !check_protects(found->control, failure) ||
       !read_protections(connection, found->control, arena, &found->rows, failure)) {
     return false;
   }

@@ -306,11 +306,15 @@ bool ProtectedTables::find_rule(Connection* connection, std::string_view relatio
   Failure unread;
   if ((!connection->transaction.tables_compared || !version_.known) &&
       !refresh(connection, &unread)) {
-    // What is wrong with the protection check_table names; an error of SQLite is no verdict.
-    if (unread.code() == Code::none) {
+    // check_table names what is wrong with the protection. But no assertion would help against an
+    // error of SQLite or in a file of another format, so those are reported first.
+    const Reason* reason = unread.refusal().reason;
+    if (unread.code() == Code::none || reason == &reasons::older_format ||
+        reason == &reasons::unknown_format) {
       *failure = unread;
+      return false;
     }
-    return unread.code() != Code::none;
+    return true;
   }
   if (last_ == nullptr || last_->relation != relation) {
     last_ = find(relation);

@@ -31,7 +31,7 @@ bool read_listed(Connection* connection, int number, Arena* arena, StoredProtect
   if (!rows.is_null(3)) {
     wanted->key = kept(3);
   }
-  // The view of an older format ends before these, which then read as NULL.
+  // In a copy of a file of format 5, the view ends before these, which then read as NULL.
   if (!rows.is_null(5)) {
     wanted->settings.columns = kept(5);
   }
@@ -48,20 +48,14 @@ bool read_listed(Connection* connection, int number, Arena* arena, StoredProtect
 
 }  // namespace
 
-bool write_protect_calls(Connection* connection, int64_t format, Failure* failure) noexcept {
-  const bool has_settings = format >= table_settings_format;
+bool write_protect_calls(Connection* connection, Failure* failure) noexcept {
   OwnRows rows(connection);
-  if (!rows.start(
-          has_settings
-              ? "SELECT ', columns, inserts) AS VALUES ' || group_concat(printf("
-                "'(%%Q, %%Q, %%Q, %%Q, %%Q, %%Q, %%Q)', relation, namespace, key_columns, key,"
-                " authority, columns, ifnull(inserts, 'owner')), ', ') FROM (SELECT * FROM"
-                " main.fence_protected_v1 LEFT JOIN main.fence_protected_setting_v1"
-                " USING (relation) ORDER BY relation)"
-              : "SELECT ') AS VALUES ' || group_concat(printf('(%%Q, %%Q, %%Q, %%Q, %%Q)',"
-                " relation, namespace, key_columns, key, authority), ', ')"
-                " FROM (SELECT * FROM main.fence_protected_v1 ORDER BY relation)",
-          {}, failure) ||
+  if (!rows.start("SELECT group_concat(printf("
+                  "'(%%Q, %%Q, %%Q, %%Q, %%Q, %%Q, %%Q)', relation, namespace, key_columns, key,"
+                  " authority, columns, ifnull(inserts, 'owner')), ', ') FROM (SELECT * FROM"
+                  " main.fence_protected_v1 LEFT JOIN main.fence_protected_setting_v1"
+                  " USING (relation) ORDER BY relation)",
+                  {}, failure) ||
       !rows.step(failure)) {
     return false;
   }
@@ -69,7 +63,7 @@ bool write_protect_calls(Connection* connection, int64_t format, Failure* failur
          (rows.is_null(0) ||
           run_own(connection,
                   "CREATE VIEW main.fence_protect_calls(relation, namespace, key_columns, key,"
-                  " \"by\"%.*s",
+                  " \"by\", columns, inserts) AS VALUES %.*s",
                   rows.text(0), failure));
 }
 

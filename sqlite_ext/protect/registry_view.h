@@ -8,7 +8,7 @@
 namespace fence {
 
 // Makes the view from the registry. Under main's write lock.
-bool write_protect_calls(Connection* connection, int64_t format, Failure* failure) noexcept;
+bool write_protect_calls(Connection* connection, Failure* failure) noexcept;
 
 // Protects each table that the view lists. Under main's write lock.
 bool replay_protect_calls(Connection* connection, WriteProgress* progress,

@@ -25,8 +25,7 @@ bool read_choice(sqlite3_value* value, bool (*parse)(std::string_view, Choice*) 
 // Storing a modified row again would give it a valid checksum.
 bool find_to_change(Connection* connection, std::string_view relation, Arena* arena,
                     NamedProtection* found, Failure* failure) noexcept {
-  if (!check_supports(connection, table_settings_format, "settings of protected tables", failure) ||
-      !find_named_protection(connection, relation, arena, found, failure)) {
+  if (!find_named_protection(connection, relation, arena, found, failure)) {
     return false;
   }
   if (!found->row->sound()) {
@@ -119,8 +118,7 @@ bool set_mode_locked(Connection* connection, std::string_view relation, ProtectM
   const OpenReader way_out(connection->db);
   return store_table_settings(connection, found.control, stored.relation, stored.settings,
                               failure) &&
-         write_protect_calls(connection, found.control.format, failure) &&
-         prepare_end(connection, failure);
+         write_protect_calls(connection, failure) && prepare_end(connection, failure);
 }
 
 bool begin_override(Connection* connection, std::string_view relation, Arena* arena,

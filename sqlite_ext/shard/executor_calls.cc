@@ -61,7 +61,7 @@ bool change_space(Connection* connection, std::string_view name, Arena* arena, A
   const auto write = [&](WriteProgress*, Failure* refused) {
     Control control;
     LoadedSpace loaded;
-    const bool done = look_at_shards_control(connection, &control, refused) &&
+    const bool done = look_at_control(connection, &control, refused) &&
                       load_space(connection, control.seal_key, name, arena, &loaded, refused) &&
                       check_generation(connection, control.generation, refused) &&
                       act(&loaded, refused) && store_space(connection, &loaded, refused);

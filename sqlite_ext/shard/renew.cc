@@ -49,7 +49,7 @@ bool read_lease(Connection* connection, const ExecutorCall& call, Arena* arena, 
   Control control;
   BootId here;
   OwnShards own;
-  if (!look_at_shards_control(connection, &control, failure) ||
+  if (!look_at_control(connection, &control, failure) ||
       !read_boot_id(connection, &here, failure) ||
       !read_space(connection, control.seal_key, call.space, &lease->space, failure) ||
       !check_generation(connection, control.generation, failure) ||

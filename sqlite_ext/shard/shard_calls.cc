@@ -60,7 +60,7 @@ bool create_locked(Connection* connection, const StoredSpace& wanted, Failure* f
   Control control;
   StoredSpace space = wanted;
   bool found = false;
-  if (!look_at_shards_control(connection, &control, failure) ||
+  if (!look_at_control(connection, &control, failure) ||
       !check_generation(connection, control.generation, failure) ||
       !find_space(connection, control.seal_key, wanted.name, &space, &found, failure)) {
     return false;
@@ -99,7 +99,7 @@ void shard_of_key(sqlite3_context* context, int, sqlite3_value** values) {
   const CallScope scope(connection, &failure, WhenDoomed::answered, Intent::asks);
   if (!scope.entered() || !read_name(values[0], reasons::bad_space, &name, &failure) ||
       !read_text_key(values[1], reasons::bad_key, &key, &failure) ||
-      !look_at_shards_control(connection, &control, &failure) ||
+      !look_at_control(connection, &control, &failure) ||
       !read_space(connection, control.seal_key, name, &space, &failure)) {
     failure.raise(context);
     return;

@@ -17,10 +17,6 @@ const Reason corrupt_shards = {
 
 namespace {
 
-const Reason old_format = {Code::configuration,
-                           "file has Fence format %n, which does not support shard spaces",
-                           "run SELECT fence_install() to upgrade the file"};
-
 enum SpaceColumn : int {
   space_name,
   space_shards,
@@ -137,19 +133,6 @@ bool take_executor(sqlite3_stmt* row, const SealKey& seal_key, std::string_view 
   }
   executor->replacements = static_cast<int>(replacements);
   return is_sealed(seal, seal_executor(seal_key, space, *executor));
-}
-
-bool check_shards_format(int64_t format, Failure* failure) noexcept {
-  if (format >= shards_format) {
-    return true;
-  }
-  failure->refuse(old_format, format);
-  return false;
-}
-
-bool look_at_shards_control(Connection* connection, Control* control, Failure* failure) noexcept {
-  return look_at_control(connection, control, failure) &&
-         check_shards_format(control->format, failure);
 }
 
 bool find_space(Connection* connection, const SealKey& seal_key, std::string_view name,

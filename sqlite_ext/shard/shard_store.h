@@ -25,11 +25,6 @@ struct LoadedSpace {
   bool is_settled = true;
 };
 
-// Reads the control row. ZF012 where the file's format knows no shard spaces. A call that acts asks
-// check_generation as well, behind what else is ZF012.
-bool look_at_shards_control(Connection* connection, Control* control, Failure* failure) noexcept;
-bool check_shards_format(int64_t format, Failure* failure) noexcept;
-
 // The row of a space, whose name must live as long as *space. found: there is one.
 bool find_space(Connection* connection, const SealKey& seal_key, std::string_view name,
                 StoredSpace* space, bool* found, Failure* failure) noexcept;

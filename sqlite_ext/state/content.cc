@@ -92,15 +92,13 @@ bool end_life(Connection* connection, const LogName& name, const Maybe<Seal>& pu
          remove_values(connection, name, failure) && drop_key_lease(connection, name, failure);
 }
 
-bool forget_key(Connection* connection, const LogName& name, int64_t format,
-                Failure* failure) noexcept {
+bool forget_key(Connection* connection, const LogName& name, Failure* failure) noexcept {
   Row row;
   row.kind = "record gone";
   row.add(text_field(name.ns));
   row.add(text_field(name.key));
   return write_row(connection, Sql::delete_record, row, failure) &&
-         drop_handover(connection, name, format, failure) &&
-         (format < history_format || drop_history(connection, name, failure));
+         drop_handover(connection, name, failure) && drop_history(connection, name, failure);
 }
 
 namespace {

@@ -20,9 +20,8 @@ bool end_life(Connection* connection, const LogName& name, const Maybe<Seal>& pu
               LogState* log, int64_t* removed, Failure* failure) noexcept;
 
 // Removes a key's record, handover and history. The triggers require that the key is deleted, and
-// that the namespace's floor has reached its epoch. format: the file's.
-bool forget_key(Connection* connection, const LogName& name, int64_t format,
-                Failure* failure) noexcept;
+// that the namespace's floor has reached its epoch.
+bool forget_key(Connection* connection, const LogName& name, Failure* failure) noexcept;
 
 // The named values of a key, as the file holds them.
 

@@ -20,14 +20,15 @@ enum Column : int { col_id, col_format, col_seal_key, col_generation };
 
 }  // namespace
 
-bool look_at_control(Connection* connection, Control* control, Failure* failure) noexcept {
+bool look_at_known_control(Connection* connection, Control* control, Failure* failure) noexcept {
   Use use(connection, Sql::read_control);
   if (!use.step()) {
     refuse_missing_row(connection, use.rc(), failure);
     return false;
   }
   control->format = sqlite3_column_int64(use.get(), col_format);
-  if (!check_format(control->format, failure)) {
+  if (!is_known_format(control->format)) {
+    failure->refuse(reasons::unknown_format, control->format);
     return false;
   }
   if (!read_16_bytes(use.get(), col_seal_key, control->seal_key.bytes) ||
@@ -36,6 +37,11 @@ bool look_at_control(Connection* connection, Control* control, Failure* failure)
     return false;
   }
   return true;
+}
+
+bool look_at_control(Connection* connection, Control* control, Failure* failure) noexcept {
+  return look_at_known_control(connection, control, failure) &&
+         check_format(control->format, failure);
 }
 
 bool read_control(Connection* connection, Control* control, Failure* failure) noexcept {

@@ -24,8 +24,11 @@ struct Control {
 bool read_control(Connection* connection, Control* control, Failure* failure) noexcept;
 
 // The same without the last check, for a call that only looks at the file.
-// fence_install uses it too, so that an application can still open a restored file.
 bool look_at_control(Connection* connection, Control* control, Failure* failure) noexcept;
+
+// Like look_at_control, but accepts an older format too. Only fence_install and fence_doctor use
+// it.
+bool look_at_known_control(Connection* connection, Control* control, Failure* failure) noexcept;
 
 // That check alone, for calls that have read the generation together with other things.
 bool check_generation(Connection* connection, int64_t generation, Failure* failure) noexcept;

@@ -21,12 +21,9 @@ Row row_of_key(const char* kind, const LogName& name) noexcept {
 
 }  // namespace
 
-bool read_handover(Connection* connection, const LogName& name, int64_t format,
-                   Maybe<Handover>* handover, Failure* failure) noexcept {
+bool read_handover(Connection* connection, const LogName& name, Maybe<Handover>* handover,
+                   Failure* failure) noexcept {
   *handover = {};
-  if (format < campaigns_format) {
-    return true;
-  }
   Use use(connection, Sql::read_handover);
   if (use.ready()) {
     bind_field(use.get(), 1, text_field(name.ns));
@@ -47,10 +44,10 @@ bool read_handover(Connection* connection, const LogName& name, int64_t format,
   return use.rc() == SQLITE_OK;
 }
 
-bool store_handover(Connection* connection, const LogName& name, int64_t format,
-                    const Handover& handover, Failure* failure) noexcept {
+bool store_handover(Connection* connection, const LogName& name, const Handover& handover,
+                    Failure* failure) noexcept {
   Maybe<Handover> earlier;
-  if (!read_handover(connection, name, format, &earlier, failure)) {
+  if (!read_handover(connection, name, &earlier, failure)) {
     return false;
   }
   Row row = row_of_key("handover", name);
@@ -58,15 +55,13 @@ bool store_handover(Connection* connection, const LogName& name, int64_t format,
   row.add(integer_field(handover.at_ms));
   row.add(integer_field(handover.released ? 1 : 0));
   row.add(optional_text_field(handover.label.view()));
-  return format < campaigns_format ||
-         write_row(connection, earlier.known ? Sql::update_handover : Sql::insert_handover, row,
+  return write_row(connection, earlier.known ? Sql::update_handover : Sql::insert_handover, row,
                    failure);
 }
 
-bool drop_handover(Connection* connection, const LogName& name, int64_t format,
-                   Failure* failure) noexcept {
+bool drop_handover(Connection* connection, const LogName& name, Failure* failure) noexcept {
   Maybe<Handover> stored;
-  return read_handover(connection, name, format, &stored, failure) &&
+  return read_handover(connection, name, &stored, failure) &&
          (!stored.known ||
           write_row(connection, Sql::delete_handover, row_of_key("handover gone", name), failure));
 }

@@ -1,5 +1,5 @@
-// fence_handover_v1: the latest handover of each key. In a file older than campaigns_format nothing
-// is found or stored. The rows have no keyed checksum, because no write depends on them.
+// fence_handover_v1: the latest handover of each key. The rows have no keyed checksum, because no
+// write depends on them.
 #ifndef FENCE_SQLITE_EXT_HANDOVER_STORE_H
 #define FENCE_SQLITE_EXT_HANDOVER_STORE_H
 
@@ -8,15 +8,14 @@
 
 namespace fence {
 
-// format: the file's. *handover is unknown if the key has no row.
-bool read_handover(Connection* connection, const LogName& name, int64_t format,
-                   Maybe<Handover>* handover, Failure* failure) noexcept;
+// *handover is unknown if the key has no row.
+bool read_handover(Connection* connection, const LogName& name, Maybe<Handover>* handover,
+                   Failure* failure) noexcept;
 
 // After the record has been stored.
-bool store_handover(Connection* connection, const LogName& name, int64_t format,
-                    const Handover& handover, Failure* failure) noexcept;
-bool drop_handover(Connection* connection, const LogName& name, int64_t format,
-                   Failure* failure) noexcept;
+bool store_handover(Connection* connection, const LogName& name, const Handover& handover,
+                    Failure* failure) noexcept;
+bool drop_handover(Connection* connection, const LogName& name, Failure* failure) noexcept;
 
 }  // namespace fence
 

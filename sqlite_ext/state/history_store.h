@@ -1,4 +1,4 @@
-// fence_history_v1: the ended ownerships of each key, in a file of at least history_format. The
+// fence_history_v1: the ended ownerships of each key. The
 // rows have no keyed checksum, because no write depends on them, and a damaged one fails no call.
 #ifndef FENCE_SQLITE_EXT_HISTORY_STORE_H
 #define FENCE_SQLITE_EXT_HISTORY_STORE_H

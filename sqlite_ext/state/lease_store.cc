@@ -74,10 +74,6 @@ bool store_key_lease(Connection* connection, const LogName& name, const SealKey&
 }
 
 bool drop_key_lease(Connection* connection, const LogName& name, Failure* failure) noexcept {
-  int64_t format = 0;
-  if (!read_format(connection, &format, failure) || format < leases_format) {
-    return !failure->failed();
-  }
   bool found = false;
   if (Use use(connection, Sql::read_lease); !find_row(connection, &use, name, &found, failure)) {
     return false;

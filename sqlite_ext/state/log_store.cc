@@ -202,7 +202,6 @@ bool take_row(Connection* connection, sqlite3_stmt* row, const OwnerCall& call, 
     return false;
   }
   log->seal_key = around.seal_key;
-  log->format = around.format;
   log->generation = around.generation;
   log->rule = around.rule;
   if (around.space.bound()) {
@@ -230,21 +229,13 @@ bool read_log(Connection* connection, const OwnerCall& call, ModeRule rule, LogS
 
 bool read_claimed_log(Connection* connection, const OwnerCall& call, LogState* log,
                       Failure* failure) noexcept {
-  if (connection->claimed_format >= history_format) {
-    Use use(connection, Sql::read_claimed);
-    if (find_log(&use, call.name)) {
-      log->may_add_history = sqlite3_column_int(use.get(), col_may_add_history) != 0;
-      return take_row(connection, use.get(), call, judge_owner_mode, log, failure);
-    }
-    // A table is missing if the upgrade was rolled back, or an older file was restored.
-    if ((use.rc() & 0xff) != SQLITE_ERROR) {
-      refuse_missing_row(connection, use.rc(), failure);
-      return false;
-    }
+  Use use(connection, Sql::read_claimed);
+  if (!find_log(&use, call.name)) {
+    refuse_missing_row(connection, use.rc(), failure);
+    return false;
   }
-  const bool done = read_log(connection, call, judge_owner_mode, log, failure);
-  connection->claimed_format = log->format;
-  return done;
+  log->may_add_history = sqlite3_column_int(use.get(), col_may_add_history) != 0;
+  return take_row(connection, use.get(), call, judge_owner_mode, log, failure);
 }
 
 bool recall_log(Connection* connection, const OwnerCall& call, LogState* log,
@@ -325,9 +316,6 @@ bool insert_entries(Connection* connection, const OwnerCall& call, const NewEntr
 
 bool store_record(Connection* connection, const LogName& name, LogState* log,
                   Failure* failure) noexcept {
-  if (!log->stored && !check_key_fits(connection, name.key, failure)) {
-    return false;
-  }
   const StoredRecord& record = log->record;
   const Seal seal = seal_record(log->seal_key, name.ns, name.key, record);
   Row row;

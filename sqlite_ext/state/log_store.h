@@ -24,7 +24,6 @@ struct NewEntry {
 // Everything that one call needs to know of a key, read in one statement.
 struct LogState {
   SealKey seal_key;
-  int64_t format = 0;      // of the file
   int64_t generation = 0;  // likewise
   NamespaceRule rule;
   BoundSpace space;             // of the namespace

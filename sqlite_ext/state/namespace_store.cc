@@ -41,14 +41,12 @@ bool has_rule(sqlite3_stmt* row) noexcept {
   return false;
 }
 
-// Of formats before shard spaces there is none.
-bool read_space(sqlite3_stmt* row, int64_t format, BoundSpace* space) noexcept {
+bool read_space(sqlite3_stmt* row, BoundSpace* space) noexcept {
   std::string_view name;
   if (sqlite3_column_type(row, col_shard_space) == SQLITE_NULL) {
     return true;
   }
-  if (format < shards_format || !read_text(row, col_shard_space, &name) ||
-      check_name(name) != NameFault::none) {
+  if (!read_text(row, col_shard_space, &name) || check_name(name) != NameFault::none) {
     return false;
   }
   space->bind(name);
@@ -72,8 +70,7 @@ bool read_rule(sqlite3_stmt* row, NamespaceRule* rule, Seal* seal) noexcept {
 
 bool take_namespace(sqlite3_stmt* row, std::string_view ns, NamespaceState* state,
                     Failure* failure) noexcept {
-  state->format = sqlite3_column_int64(row, col_format);
-  if (!check_format(state->format, failure)) {
+  if (!check_format(sqlite3_column_int64(row, col_format), failure)) {
     return false;
   }
   const Reason* fault = nullptr;
@@ -83,7 +80,7 @@ bool take_namespace(sqlite3_stmt* row, std::string_view ns, NamespaceState* stat
     fault = &reasons::corrupt_control;
   } else if (has_rule(row)) {
     state->stored = true;
-    if (!read_rule(row, &state->rule, &seal) || !read_space(row, state->format, &state->space)) {
+    if (!read_rule(row, &state->rule, &seal) || !read_space(row, &state->space)) {
       fault = &reasons::corrupt_namespace;
     } else if (layer(Layer::record_seal) &&
                seal != seal_namespace(state->seal_key, ns, state->rule, state->space.name())) {

@@ -29,7 +29,6 @@ class BoundSpace {
 };
 
 struct NamespaceState {
-  int64_t format = 0;
   SealKey seal_key;
   int64_t generation = 0;  // of the file
   bool stored = false;     // there is a row; else the rule is that of any namespace

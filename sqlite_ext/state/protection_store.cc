@@ -18,10 +18,6 @@ const Reason protection_modified = {
 
 namespace {
 
-const Reason old_format = {Code::configuration,
-                           "file has Fence format %n, which does not support protected tables",
-                           "run SELECT fence_install() to upgrade the file"};
-
 // Columns of Sql::protections.
 enum Column : int {
   col_relation,
@@ -99,10 +95,6 @@ void take_settings(sqlite3_stmt* row, const SealKey& seal_key, Arena* arena,
 // Adds the settings to a row that has its relation. *there: the table has a row of settings.
 bool read_settings(Connection* connection, const Control& control, Arena* arena, ProtectionRow* row,
                    bool* there, Failure* failure) noexcept {
-  *there = false;
-  if (control.format < table_settings_format) {
-    return true;
-  }
   Use use(connection, Sql::read_table_settings);
   if (use.ready()) {
     bind_field(use.get(), 1, text_field(row->stored.relation));
@@ -148,21 +140,10 @@ bool write_protection(Connection* connection, Sql sql, const StoredProtection& p
 
 }  // namespace
 
-bool check_protects(const Control& control, Failure* failure) noexcept {
-  if (control.format >= protected_format) {
-    return true;
-  }
-  failure->refuse(old_format, control.format);
-  return false;
-}
-
 bool read_protections(Connection* connection, const Control& control, Arena* arena,
                       ProtectionRow** rows, Failure* failure) noexcept {
   ProtectionRow** end = rows;
   *end = nullptr;
-  if (control.format < protected_format) {
-    return true;
-  }
   Use use(connection, Sql::protections);
   while (use.step()) {
     auto* row = arena->make<ProtectionRow>();

@@ -26,10 +26,7 @@ namespace reasons {
 extern const Reason protection_modified;
 }  // namespace reasons
 
-// ZF012 where the format of the file knows no protected tables.
-bool check_protects(const Control& control, Failure* failure) noexcept;
-
-// Reads all of them, in the order of their names; none in a file of an older format.
+// Reads all of them, in the order of their names.
 bool read_protections(Connection* connection, const Control& control, Arena* arena,
                       ProtectionRow** rows, Failure* failure) noexcept;
 

@@ -24,7 +24,7 @@ struct SchemaObject {
 class SchemaRows {
  public:
   // Tables and views whose names stand in fence_protected_v1, and all whose name begins as those
-  // that fence_protect makes. The file must be of a format that has protected tables.
+  // that fence_protect makes.
   bool read(Connection* connection, Failure* failure) noexcept;
 
   // The first of that name, compared as SQLite does; tables: a table or view, else anything else.

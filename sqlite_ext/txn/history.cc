@@ -32,7 +32,7 @@ bool record(Connection* connection, const LogName& name, const LogState& log, En
     return !failure->failed();
   }
   Maybe<Handover> handover;
-  if (!read_handover(connection, name, log.format, &handover, failure)) {
+  if (!read_handover(connection, name, &handover, failure)) {
     return false;
   }
   const Maybe<EndedOwnership> ended =
@@ -50,12 +50,12 @@ bool record(Connection* connection, const LogName& name, const LogState& log, En
 
 bool record_end(Connection* connection, const LogName& name, const LogState& log, Ending ending,
                 Failure* failure) noexcept {
-  return log.format < history_format || record(connection, name, log, ending, {}, failure);
+  return record(connection, name, log, ending, {}, failure);
 }
 
 bool record_takeover(Connection* connection, const OwnerCall& call, std::string_view label,
                      const LogState& log, Failure* failure) noexcept {
-  if (log.format < history_format || !log.stored || !log.may_add_history) {
+  if (!log.stored || !log.may_add_history) {
     return true;
   }
   const Successor next = {call.claimant.epoch, label};
@@ -75,9 +75,8 @@ bool record_takeover(Connection* connection, const OwnerCall& call, std::string_
 // A kept release cannot wait any longer, because its epoch can be claimed again.
 bool record_reset(Connection* connection, const LogName& name, const LogState& log,
                   Failure* failure) noexcept {
-  return log.format < history_format ||
-         (add_kept_release(connection, name, log.ownership(), {}, failure) &&
-          record(connection, name, log, Ending::depose, {}, failure));
+  return add_kept_release(connection, name, log.ownership(), {}, failure) &&
+         record(connection, name, log, Ending::depose, {}, failure);
 }
 
 }  // namespace fence

@@ -1,5 +1,5 @@
 // What a change of ownership adds to the key's history. Each function is called under the write
-// lock, before the record changes, and does nothing in a file older than history_format.
+// lock, before the record changes.
 #ifndef FENCE_SQLITE_EXT_HISTORY_H
 #define FENCE_SQLITE_EXT_HISTORY_H
 

@@ -346,7 +346,7 @@ bool release_key(Connection* connection, const LogName& name, int64_t epoch, End
   set_owner({epoch, nobody.writer}, &log);
   return store_record(connection, name, &log, failure) &&
          drop_key_lease(connection, name, failure) &&
-         store_handover(connection, name, log.format, {epoch, now_ms(), true, {}}, failure);
+         store_handover(connection, name, {epoch, now_ms(), true, {}}, failure);
 }
 
 void roll_back(Connection* connection) noexcept {
