@@ -11,6 +11,8 @@ from manual import functions
 
 FIXTURE = TOP / "regress/sqlite/fixtures/format-1.db"
 SCRIPT = TOP / "regress/sqlite/fixtures/make-format-1.sql"
+# The fixtures of formats 1 to 6, in that order.
+OLDER = ["format-1", "format-2", "format-3", "0.1.0", "0.2.0", "0.3.0"]
 A = "aaaaaaaa-0000-4000-8000-000000000001"
 
 # A valid argument by its name or type. A UUID is also a valid name of any kind.
@@ -21,6 +23,7 @@ ARGUMENTS = {
     "tick": "1", "run": "'1/'",
     "value": "'1000'", "staged_key": "'staged'", "jsonb": "'[]'", "bigint": "1000", "integer": "1",
 }
+DIRECT_ONLY = 0x80000
 # They say what the file is.
 ANSWERING = {"fence_capabilities", "fence_verify", "fence_doctor"}
 
@@ -34,9 +37,8 @@ def argument(declared):
 
 def every_call(connection):
     """Each function of the reference, with and without its optional arguments."""
-    direct_only = 0x80000
     pure = {name for name, in connection.execute(
-        f"SELECT name FROM pragma_function_list WHERE flags & {direct_only} = 0")}
+        f"SELECT name FROM pragma_function_list WHERE flags & {DIRECT_ONLY} = 0")}
     for name, arguments, result, _ in functions("SQLite"):
         if name in pure | ANSWERING:
             continue

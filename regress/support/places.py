@@ -9,7 +9,6 @@ from pathlib import Path
 
 import log_file
 import pytest
-import released_build
 import variant
 from databases import open_database
 from pgserver import Server, url_of
@@ -52,8 +51,7 @@ def make_place_of(engine, installed, tmp_path, request):
     with contextlib.ExitStack() as opened:
         def make(without=None, conf=None):
             if engine == "sqlite":
-                mark = request.node.get_closest_marker("sqlite_file_of")
-                return sqlite_place(tmp_path, without, mark and mark.args[0])
+                return sqlite_place(tmp_path, without)
             address = {"user": APP} if engine == "sql" else {}
             if without or conf is not None:
                 server = opened.enter_context(own_server(engine, without, conf or {}))
@@ -97,10 +95,10 @@ def start_programs(tmp_path):
         yield start
 
 
-def sqlite_place(folder, missing, release=None):
+def sqlite_place(folder, missing):
     extension = variant.build_unchecked(missing) if missing else variant.extension()
     path = str(folder / f"place{next(NUMBERS)}.db")
-    connection = log_file.connect(path, str(released_build.library(release)) if release else extension)
+    connection = log_file.connect(path, extension)
     connection.execute("PRAGMA journal_mode = WAL")
     connection.execute("SELECT fence_install()")
     connection.close()

@@ -137,7 +137,7 @@ bool upgrade(Connection* connection, Control control, WriteProgress* progress,
     return false;
   }
   FENCE_FAILPOINT("upgrade.marker_dropped");
-  for (int64_t step = before; step < scripts::step_count; ++step) {
+  for (int64_t step = before; step < file_format; ++step) {
     if (!run_script(connection, scripts::steps[step], failure)) {
       return false;
     }

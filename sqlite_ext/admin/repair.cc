@@ -139,10 +139,15 @@ bool repair_locked(Connection* connection, int* count, WriteProgress* progress,
   SchemaCheck schema;
   bool stands = false;
   int64_t format = 0;
+  if (!read_format(connection, &format, failure)) {
+    return false;
+  }
   // An older file is mended in its own format, because a changed trigger can block its upgrade.
-  if (!read_format(connection, &format, failure) ||
-      (!is_known_format(format) && !check_format(format, failure)) ||
-      !compare(connection, &schema, failure) || !marker_stands(connection, &stands, failure)) {
+  if (!is_known_format(format)) {
+    failure->refuse(reasons::unknown_format, format);
+    return false;
+  }
+  if (!compare(connection, &schema, failure) || !marker_stands(connection, &stands, failure)) {
     return false;
   }
   for (int i = 0; i < schema.count(); ++i) {

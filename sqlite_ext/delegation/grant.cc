@@ -42,7 +42,7 @@ bool Grant::look(Failure* failure) noexcept {
       !read_lock(connection_, name, &state_, failure) ||
       !check_generation(connection_, state_.home.control.generation, failure) ||
       (!call_.request.empty() &&
-       !read_receipt(connection_, state_.home.control, call_.mark(), &earlier_, failure)) ||
+       !read_receipt(connection_, state_.seal_key(), call_.mark(), &earlier_, failure)) ||
       !read_queue(connection_, seal_key_, name, seq_, state_.moment.now_ms,
                   connection_->lock_watch.free_from_ms(), &queue_, failure)) {
     return false;
@@ -216,7 +216,7 @@ bool Grant::act(Failure* failure) noexcept {
     return false;
   }
   answer_ = receipt_for(state_.delegation.state);
-  return call_.request.empty() || store_receipt(connection_, state_.home.control, call_.mark(),
+  return call_.request.empty() || store_receipt(connection_, state_.seal_key(), call_.mark(),
                                                 answer_, state_.moment, failure);
 }
 

@@ -14,7 +14,7 @@ namespace {
 struct FileState {
   Installed installed = Installed::no;
   bool sound = false;  // and its control row is
-  Control control;     // Its format is read even if the rest of the row is not sound.
+  Control control;
 };
 
 bool read_state(Connection* connection, FileState* state, Failure* failure) noexcept {
@@ -23,7 +23,9 @@ bool read_state(Connection* connection, FileState* state, Failure* failure) noex
   }
   Failure refused;
   state->sound = look_at_known_control(connection, &state->control, &refused);
-  if (!state->sound && refused.code() == Code::none) {
+  if (refused.refusal().reason == &reasons::unknown_format) {
+    state->control.format = refused.refusal().number;
+  } else if (!state->sound && refused.code() == Code::none) {
     *failure = refused;
   }
   return !failure->failed();

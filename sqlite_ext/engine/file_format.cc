@@ -15,10 +15,10 @@ const Reason partly_installed = {
     "some of Fence's internal tables are missing from this file or have lost their rows",
     "run SELECT fence_install() if this is a schema-only copy; otherwise restore the file from a "
     "backup"};
-const Reason older_format = {Code::configuration,
-                             "file has Fence format %n, but this version requires format 7",
-                             "stop the programs that use the file, back it up, and run SELECT "
-                             "fence_install() to upgrade it"};
+// fence_capabilities() shows no hint, so the text names the remedy too.
+const Reason older_format = {
+    Code::configuration, "file has Fence format %n, which fence_install() must upgrade to format 7",
+    "stop the programs that use the file, back it up, and run SELECT fence_install()"};
 const Reason unknown_format = {
     Code::configuration, "file has Fence format %n, but this version knows only formats 1 to 7",
     "load the version of Fence that wrote the file, or a newer one"};

@@ -26,8 +26,7 @@ bool read_control(Connection* connection, Control* control, Failure* failure) no
 // The same without the last check, for a call that only looks at the file.
 bool look_at_control(Connection* connection, Control* control, Failure* failure) noexcept;
 
-// Like look_at_control, but accepts an older format too. Only fence_install and fence_doctor use
-// it.
+// Also accepts an older format, for fence_install and fence_doctor.
 bool look_at_known_control(Connection* connection, Control* control, Failure* failure) noexcept;
 
 // That check alone, for calls that have read the generation together with other things.

@@ -1,5 +1,5 @@
-// fence_history_v1: the ended ownerships of each key. The
-// rows have no keyed checksum, because no write depends on them, and a damaged one fails no call.
+// fence_history_v1: the ended ownerships of each key. The rows have no keyed checksum, because no
+// write depends on them, and a damaged one fails no call.
 #ifndef FENCE_SQLITE_EXT_HISTORY_STORE_H
 #define FENCE_SQLITE_EXT_HISTORY_STORE_H
 

@@ -12,7 +12,6 @@ namespace scripts {
 extern const char* const current;
 // steps[n] upgrades a file of format n; steps[0] creates format 1.
 extern const char* const steps[];
-extern const int64_t step_count;
 }  // namespace scripts
 
 // How an object differs from what fence_install makes.

@@ -37,9 +37,6 @@ const char* const steps[] = {
 };
 // clang-format on
 
-const int64_t step_count = sizeof steps / sizeof *steps;
-
-static_assert(step_count == file_format || step_count == file_format + 1,
-              "one step leads to each format; only the last may leave the format as it is");
+static_assert(sizeof steps / sizeof *steps == file_format, "one step leads to each format");
 
 }  // namespace fence::scripts

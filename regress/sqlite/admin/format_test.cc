@@ -1,5 +1,4 @@
-// A file of format 1 is served as it is, and as it was before it was upgraded: every call
-// answers what it answered then.
+// Every kind of key in the file of format 1 works after the upgrade.
 #include "regress/sqlite/old_file.h"
 
 namespace fence::test {
@@ -124,67 +123,6 @@ std::string answer_of(Database& db, const Step& step) {
   return row.rfind(error, 0) == 0 ? row.substr(error.size() - 2, 5) : row;
 }
 
-void take_steps(Database& db) {
-  for (const Step& step : steps) {
-    EXPECT_EQ(answer_of(db, step), step.answer) << step.sql;
-  }
-}
-
-// What does not depend on when something was deleted.
-const char* const outcome[] = {
-    "SELECT seal_key, generation FROM fence_control_v1",
-    "SELECT name, value FROM fence_setting_v1 ORDER BY name",
-    "SELECT * FROM fence_namespace_v1 ORDER BY namespace",
-    "SELECT namespace, key, epoch, writer, deleted_at IS NULL, tail, tail_seal, trimmed, trim_seal,"
-    " late_sum, reset_last, published, CASE WHEN deleted_at IS NULL THEN seal END"
-    " FROM fence_meta_v1 ORDER BY namespace, key",
-    "SELECT * FROM fence_oplog_v1 ORDER BY namespace, key, idx",
-    "SELECT * FROM fence_value_v1 ORDER BY namespace, key, name"};
-
-TEST_F(OldFile, is_healthy_and_stays_what_it_is_by_being_read) {
-  const std::filesystem::path original = "regress/sqlite/fixtures/format-1.db";
-  Database db(path, Setup::loaded);
-  EXPECT_EQ(findings(db), old_findings);
-  EXPECT_EQ(db.rows("PRAGMA integrity_check"), (Rows{"ok"}));
-  EXPECT_EQ(format_of(db), "1");
-  EXPECT_EQ(db.value("SELECT json_extract(fence_capabilities(), '$.fencing')"), "1");
-  EXPECT_EQ(schema_of(path), schema_of(original));
-  EXPECT_EQ(old_rows(path), old_rows(original));
-}
-
-TEST_F(OldFile, is_served_in_its_own_format) {
-  const Rows schema = schema_of(path);
-  Database db(path, Setup::loaded);
-  take_steps(db);
-  EXPECT_EQ(errors(db), Rows());
-  EXPECT_EQ(format_of(db), "1") << "nothing but fence_install() upgrades a file";
-  EXPECT_EQ(schema_of(path), schema);
-}
-
-TEST_F(OldFile, knows_assertions_but_no_protected_tables) {
-  const Rows schema = schema_of(path);
-  Database db(path, Setup::loaded);
-  for (const char* call : {"SELECT fence_protect('account', 'orders', '[\"owner\"]')",
-                           "SELECT fence_protect('account', 'orders', '[]', 'o-1')",
-                           "SELECT fence_unprotect('account')"}) {
-    const Result result = db.exec(call);
-    EXPECT_TRUE(refused(result, "ZF012", plain_error, "ZF012"));
-    EXPECT_NE(result.message.find("hint: run SELECT fence_install()"), std::string::npos) << call;
-    ASSERT_OK(db, "BEGIN");
-    EXPECT_REFUSED(db, call, "ZF012", plain_error);
-    EXPECT_OK(db, "COMMIT");
-  }
-  EXPECT_EQ(schema_of(path), schema);
-  const auto assert_o1 = [](int epoch, const char* writer) {
-    return "SELECT fence_assert('orders', 'o-1', " + std::to_string(epoch) + ", " + quoted(writer) +
-           ")";
-  };
-  ASSERT_OK(db, "BEGIN;" + assert_o1(7, writer_a) + "; UPDATE account SET cents = 0; COMMIT");
-  ASSERT_OK(db, "BEGIN");
-  EXPECT_REFUSED(db, assert_o1(3, writer_b), "ZF001", auth);
-  EXPECT_DOOMED(db, "COMMIT", "ZF001");
-}
-
 // What fence_install() made in its format, and not what it makes today.
 TEST_F(OldFile, is_repaired_in_its_own_format) {
   const Rows schema = schema_of(path);
@@ -201,9 +139,10 @@ TEST_F(OldFile, is_repaired_in_its_own_format) {
   }
   Database db(path, Setup::loaded);
   EXPECT_EQ(db.value("SELECT fence_repair()"), "4");
-  EXPECT_EQ(findings(db), old_findings);
+  EXPECT_EQ(db.value("SELECT fence_repair()"), "0");
   EXPECT_EQ(format_of(db), "1");
-  take_steps(db);
+  ASSERT_EQ(db.value("SELECT fence_install()"), "7");
+  EXPECT_EQ(findings(db), old_findings);
 }
 
 TEST_F(OldFile, has_room_for_protected_tables_after_its_upgrade) {
@@ -218,16 +157,13 @@ TEST_F(OldFile, has_room_for_protected_tables_after_its_upgrade) {
   EXPECT_EQ(errors(db), Rows());
 }
 
-TEST_F(OldFile, answers_the_same_after_its_upgrade_and_comes_to_hold_the_same) {
-  Database old(path, Setup::loaded);
-  Database upgraded(copy_of_old_file(directory.file("upgraded.db")), Setup::loaded);
-  ASSERT_EQ(upgraded.value("SELECT fence_install()"), "7");
-  take_steps(old);
-  take_steps(upgraded);
-  EXPECT_EQ(errors(upgraded), Rows());
-  for (const char* query : outcome) {
-    EXPECT_EQ(upgraded.rows(query), old.rows(query)) << query;
+TEST_F(OldFile, answers_every_call_after_its_upgrade) {
+  Database db(path, Setup::loaded);
+  ASSERT_EQ(db.value("SELECT fence_install()"), "7");
+  for (const Step& step : steps) {
+    EXPECT_EQ(answer_of(db, step), step.answer) << step.sql;
   }
+  EXPECT_EQ(errors(db), Rows());
 }
 
 }  // namespace

@@ -1,21 +1,22 @@
-"""Files of other formats: the one that is kept (regress/sqlite/fixtures), and newer ones."""
+"""Files of other formats: the older ones in regress/sqlite/fixtures, and newer ones."""
 
 import contextlib
-import hashlib
+import json
+import re
+import shutil
 import subprocess
 
 import pytest
+import release
 import sqlite3
 import transcript
 from fenced_file import OWNER, connect
 from log_file import code_of
-from sqlite.every_call import FIXTURE, SCRIPT, contents, copy_of_fixture, every_call, plain, set_format
+from sqlite.every_call import (ANSWERING, DIRECT_ONLY, OLDER, SCRIPT, contents, copy_of_fixture,
+                               every_call, plain, set_format)
 from sqlite.fenced_process import IMPATIENT, PATIENT, Process
 
 pytestmark = pytest.mark.quick
-
-# What is made now in its place would prove nothing.
-SHA256 = "e45db84c8e531e4c7d198def9cbe660a8c7f0f76181c52c2eb0f43ab8b65e22c"
 
 
 @contextlib.contextmanager
@@ -28,10 +29,6 @@ def errors_of(path):
     with loaded(path) as connection:
         errors = "SELECT * FROM fence_verify WHERE severity = 'error'"
         return connection.execute(errors).fetchall()
-
-
-def test_the_kept_file_is_the_one_that_was_made():
-    assert hashlib.sha256(FIXTURE.read_bytes()).hexdigest() == SHA256
 
 
 @pytest.fixture(name="old")
@@ -71,6 +68,68 @@ def test_its_script_still_makes_a_file_of_the_same_contents_in_todays_format(tmp
     assert errors_of(new) == []
 
 
+# ---- an older format ----------------------------------------------------------
+
+def refusal_of(connection, call):
+    with pytest.raises(sqlite3.Error) as refused:
+        connection.execute(call).fetchall()
+    assert code_of(refused.value) == "ZF012", f"{call}: {refused.value}"
+    return str(refused.value)
+
+
+def assert_refused(connection, calls, pattern):
+    calls = list(calls)
+    assert len(calls) > 20
+    for call in calls:
+        texts = [refusal_of(connection, call)]
+        connection.execute("BEGIN")
+        texts.append(refusal_of(connection, call))
+        connection.execute("COMMIT")  # a refusal of the file dooms nothing
+        # Some calls must not be made in a transaction, some only there.
+        assert any(re.search(pattern, text) for text in texts), (call, texts)
+
+
+def protected_writes(connection):
+    registry = "SELECT 1 FROM sqlite_schema WHERE name = 'fence_protected'"
+    if connection.execute(registry).fetchall():
+        for table, in connection.execute("SELECT relation FROM fence_protected").fetchall():
+            if connection.execute(f"SELECT 1 FROM {table}").fetchall():
+                yield f"DELETE FROM {table}"
+                yield f"REPLACE INTO {table} SELECT * FROM {table}"
+        yield "INSERT INTO job VALUES ('new', 1)"
+        yield "UPDATE OR IGNORE job SET v = 0"
+
+
+@pytest.mark.parametrize("number, name", list(enumerate(OLDER, 1)))
+def test_an_older_file_is_refused_with_the_remedy_and_stays_as_it_is(tmp_path, number, name):
+    path = shutil.copy(release.SQLITE / f"{name}.db", tmp_path / "test_copy.db")
+    before = path.read_bytes()
+    with loaded(path) as connection:
+        calls = [call for call in every_call(connection)
+                 if call not in ("SELECT fence_install()", "SELECT fence_repair()")]
+        assert_refused(connection, [*calls, "SELECT * FROM fence_verify", *protected_writes(connection)],
+                       rf"format {number}\b.*SELECT fence_install\(\)")
+
+        answer = json.loads(connection.execute("SELECT fence_capabilities()").fetchone()[0])
+        assert (answer["format"], answer["fencing"]) == (str(number), False)
+        assert "fence_install()" in answer["reason"]
+        errors = "SELECT object, repair FROM fence_doctor WHERE severity = 'error'"
+        assert connection.execute(errors).fetchall() == [("file", "SELECT fence_install()")]
+        assert connection.execute("SELECT fence_repair()").fetchone() == (0,)
+    assert path.read_bytes() == before
+
+
+def test_those_calls_are_all_that_read_or_write_the_file():
+    with loaded(":memory:") as connection, plain(":memory:") as without:
+        names = ("SELECT name FROM pragma_module_list UNION"
+                 f" SELECT name FROM pragma_function_list WHERE flags & {DIRECT_ONLY}")
+        offered = {name for name, in set(connection.execute(names)) - set(without.execute(names))}
+        called = set(re.findall(r"\w+", " ".join(every_call(connection))))
+    # Users call none of the internal ones, and the marker "fence" has no rows.
+    public = {name for name in offered if name != "fence" and not name.endswith("_v1")}
+    assert public - called == ANSWERING | {"fence_refusals", "fence_stat"}
+
+
 # ---- a newer format -----------------------------------------------------------
 
 @pytest.fixture(name="newer", params=["old", "upgraded"])
@@ -83,25 +142,10 @@ def fixture_newer(request, old):
     return old
 
 
-def refusal_of(connection, call):
-    with pytest.raises(sqlite3.Error) as refused:
-        connection.execute(call).fetchall()
-    assert code_of(refused.value) == "ZF012", f"{call}: {refused.value}"
-    return str(refused.value)
-
-
 def test_every_call_on_a_file_of_a_newer_format_is_refused_and_changes_nothing(newer):
     before = newer.read_bytes()
     with loaded(newer) as connection:
-        calls = list(every_call(connection))
-        assert len(calls) > 20
-        for call in calls:
-            texts = [refusal_of(connection, call)]
-            connection.execute("BEGIN")
-            texts.append(refusal_of(connection, call))
-            connection.execute("COMMIT")  # a refusal of the file dooms nothing
-            # Some calls must not be made in a transaction, some only there.
-            assert any("format 8" in text and "formats 1 to 7" in text for text in texts), texts
+        assert_refused(connection, every_call(connection), "format 8.*formats 1 to 7")
     assert newer.read_bytes() == before
 
 
@@ -132,7 +176,7 @@ def test_protected_tables_of_a_file_of_a_newer_format_take_no_write(old):
                       "INSERT OR REPLACE INTO account VALUES (1, 'x', 'y', 0)"):
             with pytest.raises(sqlite3.Error) as refused:
                 connection.execute(write)
-            assert code_of(refused.value) == "ZF005", write
+            assert code_of(refused.value) == "ZF012", write
     assert contents(old) == before
 
 

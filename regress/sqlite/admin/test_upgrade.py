@@ -9,7 +9,7 @@ import release
 from fenced_file import connect
 from log_file import code_of
 from release import A, B
-from sqlite.every_call import contents, plain
+from sqlite.every_call import OLDER, contents, plain
 
 pytestmark = pytest.mark.quick
 
@@ -40,9 +40,10 @@ def test_the_fixture_has_a_row_in_every_table(tmp_path, version):
     assert tables and [name for name in tables if not rows[name]] == []
 
 
-@pytest.mark.parametrize("installed", [False, True], ids=["library_only", "upgraded"])
+@pytest.mark.parametrize("version, installed", [
+    *(pytest.param(version, True, id=f"upgraded-{version}") for version in release.VERSIONS),
+    *(pytest.param(version, False, id=f"library_only-{version}") for version in release.SERVED)])
 @pytest.mark.parametrize("source", ["file", "dump"])
-@each_release
 def test_it_opens_whole_and_its_owners_go_on(tmp_path, version, source, installed):
     path = tmp_path / "old.db"
     if source == "file":
@@ -74,13 +75,34 @@ def test_it_opens_whole_and_its_owners_go_on(tmp_path, version, source, installe
         assert json.loads(grant)["token"] > newest
 
 
-@pytest.mark.parametrize("name", ["format-1", "format-2", "format-3", *release.VERSIONS])
+@pytest.mark.parametrize("name", OLDER)
+def test_the_upgrade_keeps_every_row_and_adds_every_feature(tmp_path, name):
+    path = shutil.copy(release.SQLITE / f"{name}.db", tmp_path)
+    before = contents(path)[1]
+    del before["fence_control_v1"]
+    with loaded(path) as db:
+        db.execute("SELECT fence_install()")
+        after = contents(path)[1]
+        assert {table: after[table] for table in before} == before
+        if name != "format-1":
+            update = "UPDATE job SET v = 2 WHERE id = 'o-1'"
+            assert outcome(db, update) == "ZF005"
+            db.executescript(f"BEGIN; SELECT fence_assert('orders', 'o-1', 7, '{A}'); {update}; COMMIT")
+        db.executescript(f"""
+            SELECT shard_space_create('new', 2), executor_register('new', 'one', '{A}', 'here');
+            SELECT membership_install(99, json_array(json_extract(membership_current(), '$.home')));
+            SELECT delegation_grant('new', 'k', '{A}', 1000, 30000, 'request');
+            SELECT fence_campaign('new', hex(zeroblob(512)), '{A}')""")
+        assert db.execute("SELECT * FROM fence_verify WHERE severity = 'error'").fetchall() == []
+
+
+@pytest.mark.parametrize("name", [*OLDER, *release.SERVED])
 def test_the_upgraded_schema_equals_a_fresh_one(tmp_path, name):
     path = shutil.copy(release.SQLITE / f"{name}.db", tmp_path)
     schema = "SELECT type, name, tbl_name, sql FROM sqlite_schema"
     with loaded(path) as old, loaded(":memory:") as fresh:
-        # A file is verified against the frozen scripts of its own format.
-        assert old.execute("SELECT * FROM fence_verify WHERE severity = 'error'").fetchall() == []
+        # A file is compared with the frozen scripts of its own format.
+        assert outcome(old, "SELECT fence_repair()") == 0
         assert outcome(old, "SELECT fence_install()") == outcome(fresh, "SELECT fence_install()")
         wanted = set(fresh.execute(schema))
         tables = {table for _, _, table, _ in wanted}
@@ -89,9 +111,8 @@ def test_the_upgraded_schema_equals_a_fresh_one(tmp_path, name):
                 if row[2] in tables or row[2].startswith("fence_")} == wanted
 
 
-@each_release
-def test_every_function_and_column_of_the_release_is_still_there(version):
-    interface = release.recorded(release.SQLITE, version)["interface"]
+def test_every_function_and_column_of_the_last_release_is_still_there():
+    interface = release.recorded(release.SQLITE, release.LAST)["interface"]
     with loaded(":memory:") as db:
         db.execute("SELECT fence_install()")
         db.execute("CREATE TABLE job(id TEXT PRIMARY KEY)")

@@ -14,10 +14,11 @@ class StoppedUpgrade : public OldFile {
     Database db(path, Setup::loaded);
     const bool upgraded = format_of(db) == "7";
     EXPECT_TRUE(upgraded || !answered);
-    if (!upgraded) {
+    if (upgraded) {
+      EXPECT_EQ(findings(db), old_findings);
+    } else {
       EXPECT_EQ(schema_of(path), schema);
     }
-    EXPECT_EQ(findings(db), old_findings);
     EXPECT_EQ(old_rows(path), rows);
     return upgraded;
   }

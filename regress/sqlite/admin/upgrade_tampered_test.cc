@@ -18,10 +18,12 @@ Rows names_of(const std::string& type) {
 
 class TamperedUpgrade : public OldFile {
  protected:
-  // Findings of severity error.
+  // The doctor's errors, because fence_verify refuses a file before its upgrade.
   Rows found() {
     Database db(path, Setup::loaded);
-    return sorted(errors(db));
+    return db.rows(
+        "SELECT object, problem FROM fence_doctor WHERE severity = 'error'"
+        " AND problem NOT GLOB 'has the older Fence format*' ORDER BY 1, 2");
   }
 
   // A fresh copy, changed without the extension; then the upgrade is tried.
@@ -153,15 +155,16 @@ TEST_F(TamperedUpgrade, keeps_rows_that_were_changed_as_they_are) {
         "INSERT INTO fence_control_v1 SELECT NULL, format, seal_key, 0 FROM fence_control_v1"}) {
     SCOPED_TRACE(change);
     copy_of_old_file(path);
+    ASSERT_EQ(Database(path, Setup::loaded).value(upgrade), "7");
     edit(path, change);
-    before = found();
-    ASSERT_NE(before, Rows());
+    const Rows changed_afterwards = findings(path);
+    ASSERT_NE(changed_afterwards, old_findings);
+
+    copy_of_old_file(path);
+    edit(path, change);
     rows = old_rows(path);
-    {
-      Database db(path, Setup::loaded);
-      db.exec(upgrade);
-    }
-    EXPECT_EQ(found(), before);
+    ASSERT_EQ(Database(path, Setup::loaded).value(upgrade), "7");
+    EXPECT_EQ(findings(path), changed_afterwards);
     EXPECT_EQ(old_rows(path), rows);
   }
 }
@@ -225,8 +228,6 @@ TEST_F(TamperedUpgrade, is_sqlites_error_where_the_user_has_something_of_that_na
       EXPECT_EQ(result.rc & 0xff, SQLITE_ERROR);
       EXPECT_NE(result.message.find("already"), std::string::npos) << result.message;
       EXPECT_EQ(format_of(db), "1");
-      EXPECT_EQ(findings(db), old_findings);
-      EXPECT_EQ(db.value("SELECT fence_check('orders', 'o-1', 7, " + quoted(writer_a) + ")"), "1");
     }
     EXPECT_EQ(schema_of(path), schema);
     EXPECT_EQ(old_rows(path), rows);

@@ -36,7 +36,6 @@ class Upgrade : public OldFile {
     EXPECT_EQ(old_rows(path), rows);
     Database db(path, Setup::loaded);
     EXPECT_EQ(format_of(db), "1");
-    EXPECT_EQ(findings(db), old_findings);
   }
   void expect_upgraded() {
     EXPECT_EQ(fence_schema(path), new_schema());
@@ -71,8 +70,8 @@ TEST_F(Upgrade, needs_no_new_connection) {
   const auto append_to = [&](int idx) {
     return "SELECT fenced_append(" + owned + ", " + std::to_string(idx) + ", 'x')";
   };
-  EXPECT_EQ(before.value(append_to(111)), "111");
-  EXPECT_EQ(db.value(append_to(112)), "112");
+  EXPECT_REFUSED(before, append_to(111), "ZF012", plain_error);
+  EXPECT_REFUSED(db, append_to(112), "ZF012", plain_error);
   EXPECT_EQ(db.value(upgrade), "7");
   EXPECT_EQ(db.value(append_to(113)), "113");
   EXPECT_EQ(before.value(append_to(114)), "114");
@@ -146,13 +145,17 @@ TEST_F(Upgrade, of_a_vacuumed_file) {
 }
 
 TEST_F(Upgrade, is_rolled_back_with_its_transaction) {
+  const std::string append =
+      "SELECT fenced_append('orders', 'o-1', 7, " + quoted(writer_a) + ", 111, 'x')";
   {
     Database db(path, Setup::loaded);
     for (const char* begin : {"BEGIN", "BEGIN IMMEDIATE", "BEGIN EXCLUSIVE", "SAVEPOINT a",
                               "BEGIN; SELECT count(*) FROM account"}) {
       ASSERT_OK(db, begin);
       EXPECT_EQ(db.value(upgrade), "7");
+      EXPECT_OK(db, append);
       EXPECT_OK(db, "ROLLBACK");
+      EXPECT_REFUSED(db, append, "ZF012", plain_error);
     }
     EXPECT_REFUSED(db, "INSERT INTO account SELECT fence_install(), 'x', 'y', 0", "ZF012",
                    plain_error);
@@ -166,7 +169,6 @@ TEST_F(Upgrade, of_a_file_that_may_not_be_written_is_sqlites_own_error) {
     const Result result = db.exec(upgrade);
     EXPECT_EQ(result.rc & 0xff, SQLITE_READONLY) << result.message;
     EXPECT_EQ(result.message, "attempt to write a readonly database");
-    EXPECT_EQ(db.value("SELECT fence_check('orders', 'o-1', 7, " + quoted(writer_a) + ")"), "1");
   }
   {
     Database db(path, Setup::loaded);
@@ -205,8 +207,7 @@ INSTANTIATE_TEST_SUITE_P(Journal, LockedUpgrade, ::testing::Values("wal", "delet
 TEST_P(LockedUpgrade, by_a_writer_is_busy_and_changes_nothing) {
   {
     Database writer(path, Setup::loaded);
-    ASSERT_OK(writer, "BEGIN IMMEDIATE; SELECT fenced_append('orders', 'o-1', 7, " +
-                          quoted(writer_a) + ", 111, 'x')");
+    ASSERT_OK(writer, "BEGIN IMMEDIATE; UPDATE account SET cents = 0");
     Database db(path, Setup::loaded);
     expect_busy(db.exec(upgrade));
     EXPECT_TRUE(db.autocommit());

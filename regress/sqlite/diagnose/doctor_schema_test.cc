@@ -107,8 +107,8 @@ const DoctorCases whole = {
     {Weakness::format_older,
      "format_older",
      make_format_1,
-     {"info|file|has the older Fence format 1, so newer functions are refused and some fixes do "
-      "not apply (upgrade once no older version of Fence uses the file)|SELECT fence_install()"},
+     {"error|file|has the older Fence format 1, so calls are refused until it is upgraded (first "
+      "stop the programs that use the file, and back it up)|SELECT fence_install()"},
      {}},
     {Weakness::format_newer,
      "format_newer",

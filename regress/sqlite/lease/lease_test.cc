@@ -2,8 +2,8 @@
 #include "regress/sqlite/failing_memory.h"
 #include "regress/sqlite/key_calls.h"
 #include "regress/sqlite/lock_calls.h"
-#include "regress/sqlite/old_file.h"
 #include "regress/sqlite/scene.h"
+#include "regress/sqlite/verified_file.h"
 
 namespace fence::test {
 namespace {
@@ -163,35 +163,6 @@ TEST_F(Lease, that_was_changed_outside_is_reported_until_a_new_owner_has_one) {
 TEST_F(Lease, is_deleted_with_its_key) {
   ASSERT_OK(db, del("k", 1));
   EXPECT_EQ(db.value("SELECT count(*) FROM fence_lease_v1"), "0");
-}
-
-TEST(LeaseFormat, leases_and_long_keys_need_the_upgrade) {
-  const std::string key(1024, 'k');
-  const std::string calls[] = {claim(key, 1, w1),
-                               grant('a', key),
-                               "SELECT fence_protect('t', 'n', '[]', " + quoted(key) + ")",
-                               renewal(100),
-                               "SELECT fence_release('n', " + owner("k", 1) + ")",
-                               acquire()};
-  for (const std::string fixture : {"format-1", "format-2", "format-3", "0.1.0"}) {
-    SCOPED_TRACE(fixture);
-    const TemporaryDirectory directory;
-    std::filesystem::copy_file("regress/sqlite/fixtures/" + fixture + ".db", directory.file("db"));
-    Database db(directory.file("db"), Setup::loaded);
-    ASSERT_OK(db, "PRAGMA journal_mode = WAL; CREATE TABLE t(n);" + claim("k", 1, w1));
-    for (const std::string& call : calls) {
-      EXPECT_NE(db.exec(call).message.find("hint: run SELECT fence_install() to upgrade"),
-                std::string::npos)
-          << call;
-    }
-    ASSERT_OK(db,
-              "SELECT fence_install(), membership_install(99, "
-              "json_array(json_extract(membership_current(), '$.home')))");
-    for (const std::string& call : calls) {
-      EXPECT_OK(db, call);
-    }
-    EXPECT_EQ(errors(db), Rows{});
-  }
 }
 
 TEST(LeaseMemory, that_runs_out_commits_all_of_a_transaction_or_nothing) {

@@ -86,22 +86,9 @@ def test_damage_fails_no_claim_depose_or_purge(db, damage, seqs):
     assert run(db, PURGE, STORED) == []
 
 
-@pytest.mark.parametrize("version", ["0.2.0", "0.3.0"])
-def test_an_older_file_has_history_only_after_its_upgrade(tmp_path, version):
-    path = shutil.copy(release.SQLITE / f"{version}.db", tmp_path / "test.db")
-    schema = contents(path)[0]
-    acquire = "SELECT fence_acquire('n', 'k', 3600000)"
-    with opened(path) as db:
-        run(db, acquire, CLAIM, f"SELECT fence_release('n', 'k', 9, '{OTHER}')", acquire, DEPOSE,
-            PURGE, acquire, "SELECT fence_reset('n', 'k', 0)")
-        if version == "0.3.0":
-            run(db, "SELECT fence_test_reset()")
-        with pytest.raises(sqlite3.Error, match="^ZF012.*history_rows.*fence_install"):
-            run(db, "SELECT fence_config('history_rows', 1)")
-        assert contents(path)[0] == schema
-
-        run(db, "BEGIN", "SELECT fence_install()", CLAIM, "ROLLBACK", CLAIM)
-        run(db, acquire, "SELECT fence_install()", DEPOSE)
+def test_a_lease_from_before_the_upgrade_enters_the_history(tmp_path):
+    with opened(shutil.copy(release.SQLITE / "0.2.0.db", tmp_path)) as db:
+        run(db, "SELECT fence_install()", "SELECT fence_depose('orders', 'leased')")
         assert run(db, "SELECT cause, lease_ms FROM fence_history WHERE seq") == [
             ("deposed", 3600000)]
 

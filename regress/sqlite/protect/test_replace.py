@@ -234,6 +234,7 @@ def test_a_table_that_a_release_protected_gets_the_same_check(tmp_path):
         UPDATE sqlite_schema SET rowid = -rowid WHERE name = 'mine';
         UPDATE sqlite_schema SET rowid = -9999 WHERE name = 'run'""")
     with contextlib.closing(connect(path, isolation_level=None)) as db:
+        db.execute("SELECT fence_install()")
         refused(db, "REPLACE INTO run(rowid, id) VALUES (70, 'new')", 'ZF005.*"orders/led"')
         db.executescript("INSERT INTO run(id) VALUES ('new'); UPDATE run SET note = 1")
         assert rows(db, "SELECT severity FROM fence_doctor WHERE object LIKE '%run'") == [("info",)]

@@ -189,13 +189,10 @@ def test_an_upgrade_keeps_the_triggers_of_a_release(tmp_path):
     path = shutil.copy(release.SQLITE / "0.2.0.db", tmp_path)
     triggers = "SELECT sql FROM sqlite_schema WHERE name GLOB 'fence_p_*'"
     with contextlib.closing(connect(path, isolation_level=None)) as db:
-        db.executescript("""CREATE TABLE pair(a, b);
-                            SELECT fence_protect('pair', 'n', '["a", "b"]')""")
         before = rows(db, triggers)
         assert "fence_key(" in repr(before) and "fence_row_key" not in repr(before)
-        refused(db, WARN, "ZF012.*format 5.*fence_install")
-        db.executescript("""SELECT fence_install(); SELECT fence_protect_mode('pair', 'warn');
-                            INSERT INTO pair VALUES (1, 2)""")
+        db.executescript("""SELECT fence_install(); SELECT fence_protect_mode('part', 'warn');
+                            INSERT INTO part VALUES (1, 'y', 2)""")
         assert rows(db, triggers) == before
 
 

@@ -150,6 +150,20 @@ def test_so_does_one_of_0_1_0_whose_tables_are_protected_again(tmp_path):
         assert copy.execute(left).fetchone()[0] > 0
 
 
+@pytest.mark.parametrize("version", release.VERSIONS[1:])
+def test_a_copy_of_a_later_release_gets_its_protection_back(tmp_path, version):
+    original = shutil.copy(release.SQLITE / f"{version}.db", tmp_path)
+    copy_schema(original, tmp_path / "copy.db")
+    with opened(original) as source, opened(tmp_path / "copy.db") as copy:
+        for db in (source, copy):
+            assert db.execute("SELECT fence_install()").fetchone() == (7,)
+        for view in ("fence_protected", "fence_protect_calls"):
+            listed = f"SELECT * FROM {view} ORDER BY 1"
+            assert copy.execute(listed).fetchall() == source.execute(listed).fetchall() != []
+        assert_refused(copy, "ZF005", "INSERT INTO job VALUES ('k', 1)")
+        assert copy.execute("SELECT * FROM fence_verify WHERE severity = 'error'").fetchall() == []
+
+
 def test_a_test_reset_completes_a_schema_only_copy(source, path, tmp_path):
     copy_schema(path, tmp_path / "test.db")
     with opened(tmp_path / "test.db") as copy:

@@ -15,14 +15,14 @@ def fixture_old_library():
     return str(released_build.library())
 
 
-@pytest.fixture(name="fixture", params=["format-1.db", "0.1.0.db"])
-def fixture_name(request):
-    return request.param
+@pytest.fixture(name="fixture")
+def fixture_name():
+    return f"{release.LAST}.db"
 
 
 @pytest.fixture(name="path", params=["wal", "delete"])
 def fixture_path(request, tmp_path, fixture):
-    """A copy of a kept file, and what fence_verify of both versions says in the end."""
+    """A copy of a kept file, and what fence_verify says in the end."""
     path = shutil.copy(release.SQLITE / fixture, tmp_path)
     with contextlib.closing(connect(path, isolation_level=None)) as connection:
         mode = connection.execute(f"PRAGMA journal_mode = {request.param}").fetchone()[0]

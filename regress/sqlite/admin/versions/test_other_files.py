@@ -1,4 +1,4 @@
-"""Files of format 1 that 0.1.0 fills now, in the shapes that the kept one is not."""
+"""Files of format 1 that the last release fills now, in the shapes that the kept one is not."""
 
 import contextlib
 import re
@@ -15,9 +15,9 @@ pytestmark = pytest.mark.long
     "encoding = 'UTF-16le'", "encoding = 'UTF-16be'", "auto_vacuum = FULL",
     "auto_vacuum = INCREMENTAL", "secure_delete = ON",
 ])
-def test_a_file_of_another_shape_is_served_and_upgraded(tmp_path, old_library, shape):
+def test_a_file_of_another_shape_is_upgraded(tmp_path, old_library, shape):
     path, kept = tmp_path / "old.db", copy_of_fixture(tmp_path)
-    # 0.1.0 cannot create format 1. The frozen script does, and fence_repair adds the marker.
+    # No release can create format 1. The frozen script does, and fence_repair adds the marker.
     schema = re.sub(r" -- layer: \w+", "", (TOP / "migrations/sqlite/format-1.sql").read_text())
     control = "INSERT INTO fence_control_v1 VALUES (1, 1, randomblob(16), 0);"
     with plain(path) as db:
@@ -28,12 +28,11 @@ def test_a_file_of_another_shape_is_served_and_upgraded(tmp_path, old_library, s
     before = contents(path)
     with contextlib.closing(connect(path, isolation_level=None)) as db, \
             contextlib.closing(connect(kept, isolation_level=None)) as model:
-        found = db.execute("SELECT * FROM fence_verify").fetchall()
-        assert found == model.execute("SELECT * FROM fence_verify").fetchall()
         assert db.execute("SELECT format FROM fence_control_v1").fetchone() == (1,)
         for connection in (db, model):
             assert connection.execute("SELECT fence_install()").fetchone() == (7,)
-        assert db.execute("SELECT * FROM fence_verify").fetchall() == found
+        found = "SELECT * FROM fence_verify"
+        assert db.execute(found).fetchall() == model.execute(found).fetchall()
         assert db.execute("PRAGMA integrity_check").fetchone() == ("ok",)
         key = "ключ \U0001f512"
         read = "SELECT idx, payload FROM oplog_read('überall', ?)"

@@ -1,4 +1,4 @@
-"""While 0.1.0 knows the format of a file, it and this version work on the file side by side."""
+"""The last release and this version work on one file side by side."""
 
 import contextlib
 
@@ -18,7 +18,7 @@ def log_of(path):
 
 
 @pytest.mark.parametrize("form", ["append", "insert"])
-def test_claims_alternate_and_each_zombie_is_refused_by_the_other_version(versions, path, form, fixture):
+def test_claims_alternate_and_each_zombie_is_refused_by_the_other_version(versions, path, form):
     old, new = versions.both()
     owner, zombie, epoch, idx, by = old, new, EPOCH, 1, OTHER
     assert owner.ask(f"{form} {epoch} {idx}") == f"ok {idx}"
@@ -32,7 +32,7 @@ def test_claims_alternate_and_each_zombie_is_refused_by_the_other_version(versio
         assert owner.ask(f"{form} {epoch} {idx}") == f"ok {idx}"
         by = OWNER if by == OTHER else OTHER
     assert log_of(path) == [(idx, EPOCH + idx - 1) for idx in range(1, 8)]
-    assert old.ask(FORMAT) == new.ask(FORMAT) == {"format-1.db": "ok 1", "0.1.0.db": "ok 4"}[fixture]
+    assert old.ask(FORMAT) == new.ask(FORMAT) == "ok 7"
     assert (old.ask(ERRORS), new.ask(ERRORS)) == ("ok 0", "ok 0")
 
 
@@ -98,3 +98,22 @@ def test_the_new_version_reads_and_goes_on_with_what_the_old_one_wrote(versions,
         assert there.ask(f"sql SELECT {write}") == "ok 1"
     assert (old.ask(ERRORS), new.ask(ERRORS)) == ("ok 0", "ok 0")
     assert log_of(path) == []
+
+
+@pytest.mark.parametrize("fixture", ["format-1.db"])
+def test_an_owner_of_the_last_release_goes_on_over_the_upgrade_of_its_file(versions, path):
+    old, new = versions.both()
+    update = "sql UPDATE account SET cents = cents + 1 WHERE id = 1"
+    assert old.ask(update) == "ok None"
+    assert old.ask("sql BEGIN IMMEDIATE") == "ok None"
+    assert old.ask(f"append {EPOCH} 1") == "ok 1"
+    new.order("sql SELECT fence_install()")
+    assert old.ask("sql COMMIT") == "ok None"
+    assert new.answer() == "ok 7"
+    assert old.ask(f"append {EPOCH} 2") == "ok 2"
+
+    assert new.ask("sql SELECT fence_protect('account', 'n', '[]', 'k')") == "ok None"
+    assert old.ask(update).startswith("error SQLITE_AUTH ZF005 "), "though it was prepared before"
+    assert new.ask(f"claim {EPOCH + 1}") == "ok 2"
+    assert_superseded(old.ask(f"append {EPOCH} 3"))
+    assert log_of(path) == [(1, EPOCH), (2, EPOCH)]
