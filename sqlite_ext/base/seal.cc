@@ -70,7 +70,7 @@ Seal seal_value(const SealKey& seal_key, std::string_view ns, std::string_view k
   return hash.finish();
 }
 
-// Without a space as formats 1 and 2 have it.
+// An empty space adds nothing, so the checksums that formats 1 and 2 stored stay valid.
 Seal seal_namespace(const SealKey& seal_key, std::string_view ns, const NamespaceRule& rule,
                     std::string_view space) noexcept {
   SipHash128 hash(seal_key.bytes);

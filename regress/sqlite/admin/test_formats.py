@@ -107,8 +107,8 @@ def test_an_older_file_is_refused_with_the_remedy_and_stays_as_it_is(tmp_path, n
     with loaded(path) as connection:
         calls = [call for call in every_call(connection)
                  if call not in ("SELECT fence_install()", "SELECT fence_repair()")]
-        assert_refused(connection, [*calls, "SELECT * FROM fence_verify", *protected_writes(connection)],
-                       rf"format {number}\b.*SELECT fence_install\(\)")
+        calls += ["SELECT * FROM fence_verify", *protected_writes(connection)]
+        assert_refused(connection, calls, rf"format {number}\b.*SELECT fence_install\(\)")
 
         answer = json.loads(connection.execute("SELECT fence_capabilities()").fetchone()[0])
         assert (answer["format"], answer["fencing"]) == (str(number), False)
@@ -125,8 +125,9 @@ def test_those_calls_are_all_that_read_or_write_the_file():
                  f" SELECT name FROM pragma_function_list WHERE flags & {DIRECT_ONLY}")
         offered = {name for name, in set(connection.execute(names)) - set(without.execute(names))}
         called = set(re.findall(r"\w+", " ".join(every_call(connection))))
-    # Users call none of the internal ones, and the marker "fence" has no rows.
-    public = {name for name in offered if name != "fence" and not name.endswith("_v1")}
+    internal = {"fence", "fence_statements", "fence_transaction", "fence_main_transaction"}
+    public = {name for name in offered - internal if not name.endswith("_v1")}
+    # These two tables show the connection's own refusals, which the file does not hold.
     assert public - called == ANSWERING | {"fence_refusals", "fence_stat"}
 
 

@@ -87,9 +87,10 @@ def test_the_upgrade_keeps_every_row_and_adds_every_feature(tmp_path, name):
         if name != "format-1":
             update = "UPDATE job SET v = 2 WHERE id = 'o-1'"
             assert outcome(db, update) == "ZF005"
-            db.executescript(f"BEGIN; SELECT fence_assert('orders', 'o-1', 7, '{A}'); {update}; COMMIT")
+            db.executescript(
+                f"BEGIN; SELECT fence_assert('orders', 'o-1', 7, '{A}'); {update}; COMMIT")
         db.executescript(f"""
-            SELECT shard_space_create('new', 2), executor_register('new', 'one', '{A}', 'here');
+            SELECT shard_space_create('new', 2), executor_register('new', '{B}', '{A}', 'here');
             SELECT membership_install(99, json_array(json_extract(membership_current(), '$.home')));
             SELECT delegation_grant('new', 'k', '{A}', 1000, 30000, 'request');
             SELECT fence_campaign('new', hex(zeroblob(512)), '{A}')""")

@@ -1,13 +1,12 @@
 """What is particular to fence_history on SQLite. conformance/lease has the rest."""
 import contextlib
 import shutil
-import sqlite3
 
 import pytest
 import release
 from fenced_file import OTHER, OWNER, connect
 from program import wait_until
-from sqlite.every_call import contents, plain
+from sqlite.every_call import plain
 
 TAKE = f"SELECT fence_campaign('n', 'k', '{OWNER}', 3600000, 'a')"
 RELEASE = f"SELECT fence_resign('n', 'k', '{OWNER}')"
