@@ -18,11 +18,12 @@ Rows names_of(const std::string& type) {
 
 class TamperedUpgrade : public OldFile {
  protected:
-  // The doctor's errors, because fence_verify refuses a file before its upgrade.
+  // The doctor's findings, because fence_verify refuses a file before its upgrade.
   Rows found() {
     Database db(path, Setup::loaded);
     return db.rows(
-        "SELECT object, problem FROM fence_doctor WHERE severity = 'error'"
+        "SELECT object, problem FROM fence_doctor WHERE (severity = 'error' OR object GLOB 'view "
+        "*')"
         " AND problem NOT GLOB 'has the older Fence format*' ORDER BY 1, 2");
   }
 

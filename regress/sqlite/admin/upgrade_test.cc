@@ -236,9 +236,7 @@ TEST_P(LockedUpgrade, by_a_reader_is_busy_or_leaves_it_its_snapshot) {
     EXPECT_EQ(reader.value("SELECT length FROM oplog_status WHERE key = 'o-1'"), "17");
     const std::string append_one =
         "SELECT fenced_append('orders', 'o-1', 7, " + quoted(writer_a) + ", 111, 'x')";
-    if (wal) {
-      EXPECT_EQ(reader.exec(append_one).rc, SQLITE_BUSY_SNAPSHOT);
-    }
+    EXPECT_REFUSED(reader, append_one, "ZF012", plain_error);
     ASSERT_OK(reader, "ROLLBACK");
     EXPECT_EQ(db.value(upgrade), "7");
     ASSERT_OK(reader, "BEGIN IMMEDIATE;" + append_one + "; ROLLBACK");
