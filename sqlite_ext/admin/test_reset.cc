@@ -5,7 +5,6 @@
 #include "sqlite_ext/base/row.h"
 #include "sqlite_ext/delegation/delegation_store.h"
 #include "sqlite_ext/delegation/home_store.h"
-#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/engine/own_rows.h"
 #include "sqlite_ext/shard/shard_store.h"

@@ -5,7 +5,6 @@
 #include "sqlite_ext/delegation/lock_state.h"
 #include "sqlite_ext/engine/arguments.h"
 #include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/engine/virtual_table.h"
 #include "sqlite_ext/txn/transaction.h"

@@ -1,7 +1,6 @@
 // What fence_doctor finds of keys that pile up. sql/pg/diagnose/shared/keys.sql has the same rule.
 #include "sqlite_ext/base/row.h"
 #include "sqlite_ext/diagnose/doctor.h"
-#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/own_rows.h"
 
 namespace fence {

@@ -7,7 +7,6 @@
 #include "sqlite_ext/diagnose/verify_key.h"
 #include "sqlite_ext/diagnose/verify_phases.h"
 #include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/shard/shard_store.h"
 #include "sqlite_ext/state/namespace_store.h"
 

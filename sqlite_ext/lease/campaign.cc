@@ -2,7 +2,6 @@
 #include "sqlite_ext/lease/campaign.h"
 
 #include "sqlite_ext/base/json_text.h"
-#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
 
 namespace fence {

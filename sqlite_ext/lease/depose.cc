@@ -3,7 +3,6 @@
 
 #include "core/base/argument.h"
 #include "core/lease/history.h"
-#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/lease/lease_state.h"
 #include "sqlite_ext/txn/write_scope.h"

@@ -5,7 +5,6 @@
 #include "core/base/number.h"
 #include "core/lease/job.h"
 #include "sqlite_ext/base/json_text.h"
-#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/lease/campaign.h"
 #include "sqlite_ext/state/content.h"

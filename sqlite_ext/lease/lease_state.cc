@@ -2,7 +2,6 @@
 
 #include "sqlite_ext/base/platform.h"
 #include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/file_format.h"
 
 namespace fence {
 

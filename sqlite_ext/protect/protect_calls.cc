@@ -4,16 +4,13 @@
 #include "core/base/argument.h"
 #include "core/base/name.h"
 #include "sqlite_ext/base/arena.h"
-#include "sqlite_ext/delegation/home_store.h"
 #include "sqlite_ext/engine/arguments.h"
-#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/engine/own_rows.h"
 #include "sqlite_ext/protect/protected_tables.h"
 #include "sqlite_ext/protect/protection_parts.h"
 #include "sqlite_ext/protect/registry_view.h"
 #include "sqlite_ext/protect/spelled_name.h"
-#include "sqlite_ext/shard/shard_store.h"
 #include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {

@@ -1,6 +1,5 @@
 #include "sqlite_ext/protect/registry_view.h"
 
-#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/own_rows.h"
 #include "sqlite_ext/protect/protect_calls.h"
 

@@ -1,7 +1,6 @@
 // fence_protect_columns, fence_protect_mode and fence_override: which writes to a protected table
 // need no assertion.
 #include "core/base/escape.h"
-#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/protect/protect_calls.h"
 #include "sqlite_ext/protect/registry_view.h"

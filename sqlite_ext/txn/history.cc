@@ -1,7 +1,6 @@
 #include "sqlite_ext/txn/history.h"
 
 #include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/state/handover_store.h"
 #include "sqlite_ext/state/history_store.h"
 #include "sqlite_ext/state/lease_store.h"
