@@ -135,7 +135,6 @@ enum class Layer {
   only_its_key,        // PostgreSQL: an open claim blocks nothing but its key
   gate_probe,          // PostgreSQL: a commit of very many keys waits for their open claims
   row_claim,           // PostgreSQL: whoever locks a key waits for a claim that holds it by its row
-  older_library,       // PostgreSQL: and no claim does so beside a session that might not wait
   claim_rule,          // PostgreSQL: the shard space of an open claim is checked again at commit
   takeover_snapshot,   // PostgreSQL: no takeover with a snapshot older than its lock
   reopen_asserts,      // PostgreSQL: a re-open inside a transaction takes no exclusive lock

@@ -58,8 +58,7 @@ bool purge_record(const RecordName& name, TimestampTz before, int64_t* floor) {
     return false;
   }
   const StoredRecord record = read_record(name, Reading::locked);
-  if (!may_purge(name, record, before) ||
-      (relations().format() > 1 && find_renewer(name, read_lease(name)).known)) {
+  if (!may_purge(name, record, before) || find_renewer(name, read_lease(name)).known) {
     return false;
   }
   remove_content(name, record);
@@ -72,9 +71,7 @@ bool purge_record(const RecordName& name, TimestampTz before, int64_t* floor) {
   table_close(table, NoLock);
   if (removed) {
     remove_handover(name);
-    if (relations().format() >= 4) {
-      remove_history(name);
-    }
+    remove_history(name);
     *floor = merged_floor(*floor, record.epoch);
   }
   return removed;
@@ -120,9 +117,6 @@ int64_t purge_released(std::string_view ns, TimestampTz before, int64_t most, in
 
 int64_t purge(std::string_view ns, TimestampTz before, int64_t* floor) {
   const int64_t deleted = purge_deleted(ns, before, floor);
-  if (relations().format() < 3) {
-    return deleted;
-  }
   remove_expired_places(ns);
   return deleted + purge_released(ns, before, most_purged - deleted, floor);
 }
@@ -327,21 +321,27 @@ FENCE_FUNCTION(fence_pg_version) {
   PG_RETURN_DATUM(CStringGetTextDatum(FENCE_VERSION));
 }
 
+// It also answers for an older format, so that a client can tell why its calls are refused.
 FENCE_FUNCTION(fence_pg_capabilities) {
   static_cast<void>(fcinfo);
   JsonResult json;
   json.put("{\"engine\":\"postgresql\",\"engine_version\":");
   json.put_name(GetConfigOption("server_version", false, false));
   json.put(",\"fence_version\":\"" FENCE_VERSION "\",\"format\":");
-  json.put_number_or_null(relations().format());
-  const Reason* away = whereabouts().away;
+  const int format = stored_format();
+  json.put_number_or_null(format);
+  const Reason* away = format == served_format ? whereabouts().away : &reasons::old_format;
   json.put(",\"fencing\":");
   json.put(away == nullptr ? "true,\"reason\":null" : "false,\"reason\":");
   if (away != nullptr) {
     json.put_name(away->text);
   }
   json.put(",\"policy\":");
-  json.put_name(policy_name(under_quorum() ? Policy::quorum : Policy::local));
+  if (format == served_format) {
+    json.put_name(policy_name(under_quorum() ? Policy::quorum : Policy::local));
+  } else {
+    json.put("null");
+  }
   json.put(",\"journal_mode\":null,\"grant_flushes\":null,\"authorizer\":null,\"defensive\":null");
   json.put(",\"edition\":\"extension\",\"lacks\":[]}");
   PG_RETURN_DATUM(json.as_jsonb());

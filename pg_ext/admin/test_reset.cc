@@ -85,17 +85,13 @@ FENCE_FUNCTION(fence_pg_test_reset) {
   // Waits for the open transactions that have written state. The namespaces come last, because
   // their commits need that table.
   for (const OwnTable* own : state) {
-    if (OidIsValid(own->table)) {  // the schema of 0.3.0 has no history
-      table_close(open_table(*own, ExclusiveLock), NoLock);
-      hold_table_in_savepoint(own->table, ExclusiveLock);
-    }
+    table_close(open_table(*own, ExclusiveLock), NoLock);
+    hold_table_in_savepoint(own->table, ExclusiveLock);
   }
   empty_entries();
   lock_namespace_rules();
   for (const OwnTable* own : state) {
-    if (OidIsValid(own->table)) {
-      empty(*own);
-    }
+    empty(*own);
   }
   restart_lineage();
   end_incarnation();

@@ -14,8 +14,8 @@ int64_t this_server();
 // The same as text, for fence_internal.life.
 std::string_view server_mark();
 
-// What releases 0.1.0 and 0.2.0 store there, which includes the inode number. It is still accepted,
-// so that a new library keeps their delegations and leases.
+// What releases 0.1.0 and 0.2.0 stored there, which includes the inode number. It is accepted, so
+// that their delegations and leases outlast an upgrade.
 std::string_view earlier_server_mark();
 
 }  // namespace fence

@@ -70,12 +70,12 @@ void check_room_of_all(const RecordName& name, int64_t counter, const Moment& mo
     return;
   }
   const Oid shared = relations().delegations_ended;
-  of_all = {relations().delegation.table, {}, OidIsValid(shared) ? last_value_of(shared) : 0};
+  of_all = {relations().delegation.table, {}, last_value_of(shared)};
   if (of_all.leaves_room(counter, settings.max_delegations)) {
     return;
   }
   of_all = count_held(name, nullptr, counter, moment);
-  if (OidIsValid(shared) && of_all.ended > 0) {
+  if (of_all.ended > 0) {
     set_last_value(shared, of_all.ended);
   }
 }

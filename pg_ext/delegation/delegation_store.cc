@@ -29,8 +29,8 @@ enum Column {
 };
 static_assert(column_count == delegation_columns, "as many as the table has");
 
-// In recalled_ms, which means nothing after a release. A partial index would be one that sessions
-// with the library of 0.1.0 refuse.
+// In recalled_ms, which means nothing after a release. A search of the index delegation_holder
+// starts above it.
 constexpr int64_t unlisted_mark = -1;
 
 RecordName name_of_row(TupleTableSlot* row) {
@@ -151,9 +151,6 @@ DelegationScan DelegationScan::of_scope(std::string_view scope) {
 }
 
 DelegationScan DelegationScan::listed(const WriterHash* holder) {
-  if (relations().format() == 1) {
-    return {};
-  }
   IndexScan scan(relations().delegation, &OwnTable::second);
   if (holder == nullptr) {
     scan.any();

@@ -51,8 +51,7 @@ class DelegationScan {
   // Of one page of the table, which it must have.
   explicit DelegationScan(BlockNumber page);
   static DelegationScan of_scope(std::string_view scope);
-  // All that are not released, and a few that are; holder: nullptr for everybody's. The schema of
-  // 0.1.0 has no index for this and yields every row, so the caller must still check each.
+  // All that are not released, and a few that are; holder: nullptr for everybody's.
   static DelegationScan listed(const WriterHash* holder);
   bool next();
   const RecordName& name() const { return name_; }

@@ -49,20 +49,8 @@ FENCE_FUNCTION(fence_pg_pending) {
   return 0;
 }
 
-// The fence_doctor of 0.1.0 has no row for this, so the function that only it calls warns.
-static void warn_if_not_updated() {
-  static TimestampTz warned_in = 0;
-  if (relations().format() == 1 && warned_in != GetCurrentStatementStartTimestamp()) {
-    warned_in = GetCurrentStatementStartTimestamp();
-    ereport(WARNING, (errmsg("extension \"fence\" is at version 0.1.0 and lacks the fixes in "
-                             "version " FENCE_VERSION),
-                      errhint("Run ALTER EXTENSION fence UPDATE.")));
-  }
-}
-
 // () -> (epoch, active, sound, counter, highest)
 FENCE_FUNCTION(fence_pg_home_state) {
-  warn_if_not_updated();
   Rows rows(fcinfo);
   const Home& home = home_now();
   Datum values[5] = {Int64GetDatum(home.membership.epoch), BoolGetDatum(home.membership.active),

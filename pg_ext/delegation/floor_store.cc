@@ -27,8 +27,8 @@ enum Column {
 };
 static_assert(column_count == token_floor_columns, "as many as the table has");
 
-// The column holder: the hash, and then where the token was accepted, in network byte order. The
-// schema of 0.1.0 has the hash alone.
+// The column holder: the hash, and then where the token was accepted, in network byte order. Rows
+// that 0.1.0 wrote have the hash alone.
 struct Acceptance {
   WriterHash holder;
   uint32_t generation;
@@ -49,8 +49,7 @@ Datum acceptance_datum(const WriterHash& holder) {
   const Term& term = begin_term();
   const Acceptance made = {holder, pg_hton32(static_cast<uint32_t>(term.site.generation)),
                            pg_hton32(term_number(term))};
-  return text_datum({reinterpret_cast<const char*>(&made),
-                     relations().format() == 1 ? sizeof holder : sizeof made});
+  return text_datum({reinterpret_cast<const char*>(&made), sizeof made});
 }
 
 }  // namespace

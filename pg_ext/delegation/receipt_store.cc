@@ -54,9 +54,6 @@ void sweep(Relation table, const Moment& moment) {
 
 StoredReceipt read_receipt(const RequestMark& mark) {
   StoredReceipt stored;
-  if (relations().format() == 1) {
-    return stored;
-  }
   IndexScan scan(relations().request);
   scan.equal_bytes({reinterpret_cast<const char*>(mark.bytes), sizeof mark.bytes});
   scan.begin(SnapshotSelf);
@@ -69,9 +66,6 @@ StoredReceipt read_receipt(const RequestMark& mark) {
 
 // The token is part of the primary key, so the insert never waits for a sweep of an older row.
 void store_receipt(const RequestMark& mark, const GrantReceipt& receipt, const Moment& moment) {
-  if (relations().format() == 1) {
-    return;
-  }
   Relation table = open_table(relations().request, RowExclusiveLock);
   Datum values[column_count] = {bytes_datum(mark.bytes),
                                 Int64GetDatum(receipt.token.epoch),

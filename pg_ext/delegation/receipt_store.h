@@ -1,5 +1,4 @@
-// fence_internal.request: the answers to grants that had a request_id. A database of 0.1.0 has no
-// such table until it is updated; nothing is found or stored then.
+// fence_internal.request: the answers to grants that had a request_id.
 #ifndef FENCE_PG_EXT_RECEIPT_STORE_H
 #define FENCE_PG_EXT_RECEIPT_STORE_H
 

@@ -26,7 +26,7 @@ static_assert(column_count == campaign_columns, "as many as the table has");
 // lines of the whole namespace.
 template <typename Visit>
 void scan_line(const RecordName& name, Snapshot snapshot, Visit visit) {
-  if (relations().format() < 3 || RecoveryInProgress()) {
+  if (RecoveryInProgress()) {
     return;
   }
   IndexScan scan(relations().campaign);

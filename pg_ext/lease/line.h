@@ -1,5 +1,5 @@
 // The campaigns that wait for each key: fence_internal.campaign. A place takes no lock, and nobody
-// waits for the row of one. In a schema older than format 3, and on a standby, every line is empty.
+// waits for the row of one. On a standby, every line is empty.
 #ifndef FENCE_PG_EXT_LINE_H
 #define FENCE_PG_EXT_LINE_H
 

@@ -169,10 +169,6 @@ inline void remove_holders(Holders* holders, const Holders& others) {
   keep_holders(holders, [&](const VirtualTransactionId& id) { return !contains(others, id); });
 }
 
-// Whether another session of this database began before the library's file was installed, and so
-// may have loaded an earlier release. An autovacuum worker writes no key, and does not count.
-bool has_older_session();
-
 // False if every other transaction in this database has changed its state within
 // fence.evict_after. It takes no lock.
 bool may_any_be_due();

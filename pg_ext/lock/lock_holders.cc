@@ -1,7 +1,5 @@
 // The sessions that hold a lock, and ending those that stay idle. Declared in key_lock.h.
-#include <dlfcn.h>
 #include <signal.h>
-#include <sys/stat.h>
 
 #include "core/base/escape.h"
 #include "core/base/layer.h"
@@ -48,24 +46,6 @@ Holders find_holders(const LOCKTAG& tag, LOCKMODE mode) {
 bool contains(const Holders& holders, const VirtualTransactionId& id) {
   for (int i = 0; i < holders.count; ++i) {
     if (VirtualTransactionIdEquals(holders.ids[i], id)) {
-      return true;
-    }
-  }
-  return false;
-}
-
-bool has_older_session() {
-  Dl_info library{};
-  struct stat file {};
-  if (dladdr(&settings, &library) == 0 || stat(library.dli_fname, &file) != 0) {
-    return true;
-  }
-  const TimestampTz installed =
-      time_t_to_timestamptz(file.st_ctim.tv_sec) + file.st_ctim.tv_nsec / 1000;
-  for (int i = 0; i < MaxBackends; ++i) {
-    const volatile PgBackendStatus& one = compat::all_statuses()[i];
-    if (one.st_procpid > 0 && one.st_procpid != MyProcPid && one.st_databaseid == MyDatabaseId &&
-        one.st_backendType != B_AUTOVAC_WORKER && one.st_proc_start_timestamp < installed) {
       return true;
     }
   }

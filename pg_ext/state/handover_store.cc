@@ -25,9 +25,6 @@ RecordName cached_as(const RecordName& name) { return {name.ns, name.key, name.h
 // label: 0 for NULL.
 void write(const RecordName& name, const ItemPointerData& replaced, int64_t epoch, bool released,
            Datum label) {
-  if (relations().format() < 3) {
-    return;
-  }
   Relation table = open_table(relations().handover, RowExclusiveLock);
   Datum values[column_count] = {text_datum(name.ns),    text_datum(name.key),
                                 Int64GetDatum(epoch),   TimestampTzGetDatum(GetCurrentTimestamp()),
@@ -51,10 +48,8 @@ StoredHandover handover_of(TupleTableSlot* row) {
 
 StoredHandover read_handover(const RecordName& name) {
   StoredHandover stored;
-  if (relations().format() >= 3) {
-    read_row_of_key(relations().handover, cached_as(name),
-                    [&](TupleTableSlot* row) { stored = handover_of(row); });
-  }
+  read_row_of_key(relations().handover, cached_as(name),
+                  [&](TupleTableSlot* row) { stored = handover_of(row); });
   return stored;
 }
 

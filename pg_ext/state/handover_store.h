@@ -1,5 +1,4 @@
-// The latest handover of each key: fence_internal.handover. In a schema older than format 3 nothing
-// is found or stored.
+// The latest handover of each key: fence_internal.handover.
 #ifndef FENCE_PG_EXT_HANDOVER_STORE_H
 #define FENCE_PG_EXT_HANDOVER_STORE_H
 

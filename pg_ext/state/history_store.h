@@ -1,5 +1,5 @@
-// The ended ownerships of each key: fence_internal.history. The caller holds Exclusive on the key,
-// and the schema has format 4 or later. Nothing here waits for a row.
+// The ended ownerships of each key: fence_internal.history. The caller holds Exclusive on the key.
+// Nothing here waits for a row.
 #ifndef FENCE_PG_EXT_HISTORY_STORE_H
 #define FENCE_PG_EXT_HISTORY_STORE_H
 

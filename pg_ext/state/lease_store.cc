@@ -112,9 +112,7 @@ void write_lease(const RecordName& name, const StoredLease& stored) {
 }
 
 void remove_lease(const RecordName& name) {
-  const StoredLease stored = relations().format() == 1
-                                 ? StoredLease()
-                                 : read_lease_for_update(name, Waiting::claim, claim_deadline());
+  const StoredLease stored = read_lease_for_update(name, Waiting::claim, claim_deadline());
   if (ItemPointerIsValid(&stored.row)) {
     RowWriter table(table_of(relations().lease, name));
     table.remove(stored.row);

@@ -127,8 +127,8 @@ int64_t raise_incarnation(int64_t least, bool* first) {
 
 // Above those of lives that the database has forgotten: it was restored as it was before them, or
 // the extension was dropped. The term weighs more than the clock, so that an old primary which
-// restarts stays below its successor. Timelines do not always rise, but the schema of 0.1.0 has
-// nothing else.
+// restarts stays below its successor. The timeline counts too, because the tokens that 0.1.0
+// granted go by it.
 int64_t least_incarnation() {
   constexpr int timeline_shift = 43;  // above 278 years of the clock
   constexpr int term_shift = 20;      // fits until the year 2248

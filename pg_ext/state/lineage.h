@@ -21,8 +21,8 @@ struct Whereabouts {
 };
 const Whereabouts& whereabouts();
 
-// Gives the database a new identity. A subscriber that ran 0.1.0 has the publisher's beside its
-// own.
+// Gives the database a new identity. It removes every row, because 0.1.0 stored a publisher's
+// identity beside the subscriber's.
 void renew_install();
 
 // Nothing is known of a key then; its namespace says which call it was.

@@ -26,9 +26,6 @@ ItemPointerData find_policy_row() {
 bool under_quorum() {
   static uint64_t known_since = 0;
   static bool known = false;
-  if (!OidIsValid(relations().policy.table)) {
-    return false;
-  }
   if (!is_current(Layer::cache_policy, known_since)) {
     const uint64_t before = settings_generation();
     const ItemPointerData row = find_policy_row();

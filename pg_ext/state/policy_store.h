@@ -6,8 +6,7 @@
 
 namespace fence {
 
-// The policy, as of the last invalidation message that the session has read. False on a schema of
-// 0.1.0.
+// The policy, as of the last invalidation message that the session has read.
 bool under_quorum();
 
 // Tells the other sessions. Policy quorum waits for the commits in progress, so that none that went

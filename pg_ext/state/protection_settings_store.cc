@@ -70,9 +70,6 @@ void tell_sessions() { CacheInvalidateRelcacheByRelid(relations().protected_tabl
 ProtectionSettings read_protection_settings(Oid table, const char* protected_as) {
   ProtectionSettings found;
   found.protected_as = protected_as;
-  if (relations().format() < 3) {
-    return found;
-  }
   find_row(table, [&](TupleTableSlot* row) {
     found.row = row->tts_tid;
     if (bytes_at(row, column_protected_as) != protected_as) {
@@ -119,7 +116,7 @@ void remove_protection_settings(const ProtectionSettings& settings) {
 
 void advance_warned_at(Oid table) {
   // This transaction may have dropped the extension. VACUUM FULL or pg_repack may have the table.
-  if (!is_installed() || relations().format() < 3 ||
+  if (!is_installed() ||
       !ConditionalLockRelationOid(relations().protected_setting.table, RowExclusiveLock)) {
     return;
   }

@@ -89,11 +89,7 @@ Term access_row(Relation table, const ItemPointerData& place, const Site& site, 
 
 Term access_term(int64_t generation, TermAccess access) {
   Term term;
-  term.site = {generation, GetWALInsertionTimeLine(), unknown_server};
-  if (relations().format() == 1) {
-    return term;
-  }
-  term.site.server = this_server();
+  term.site = {generation, GetWALInsertionTimeLine(), this_server()};
   Relation table = open_table(relations().term, AccessShareLock);
   TupleTableSlot* row = table_slot_create(table, nullptr);
   TableScanDesc scan = compat::begin_table_scan(table, SnapshotSelf);

@@ -10,7 +10,6 @@ enum class TermAccess : unsigned char { read, begin, accept };
 
 // The term in force. Except with `read` it is stored at once and outside the transaction, so nobody
 // waits for the first caller's commit, and the WAL has it before anything that depends on it.
-// The schema of 0.1.0 stores none: there began_us is 0, and only the timeline tells terms apart.
 Term access_term(int64_t generation, TermAccess access);
 
 // The term in force, stored if it is new.

@@ -16,6 +16,11 @@ extern "C" {
 
 namespace fence {
 
+const Reason reasons::old_format = {
+    Code::configuration,
+    "Fence's tables are from a release before 0.4.0, and must be upgraded before they can be used",
+    "run ALTER EXTENSION fence UPDATE"};
+
 namespace {
 
 const Reason not_created = {Code::configuration, "Fence is not installed in this database",
@@ -75,11 +80,16 @@ void on_relation_change(Datum, Oid relation) {
 
 void on_catalog_change(Datum, compat::CacheId, uint32) { ++changes; }
 
+bool has_table(const TableShape& shape) {
+  const Oid schema = get_namespace_oid("fence_internal", true);
+  return OidIsValid(schema) && OidIsValid(get_relname_relid(shape.name, schema));
+}
+
 // An index that is missing is a fault of the table, and found where that is opened.
 OwnTable find(const TableShape& shape, Oid schema) {
   OwnTable own;
   own.shape = &shape;
-  own.table = OidIsValid(schema) ? get_relname_relid(shape.name, schema) : InvalidOid;
+  own.table = get_relname_relid(shape.name, schema);
   if (!OidIsValid(own.table)) {
     raise_error(not_created);
   }
@@ -97,7 +107,7 @@ void find_spread(Relations* found, Oid schema) {
   found->distributed = get_relname_relid("distributed", schema);
   for (OwnTable* own : {&found->record, &found->entry, &found->trim_mark, &found->value,
                         &found->lease, &found->history}) {
-    if (OidIsValid(own->table) && (OidIsValid(found->distributed) || is_distributed(own->table))) {
+    if (OidIsValid(found->distributed) || is_distributed(own->table)) {
       own->spread = Spread::nodes;
     }
   }
@@ -138,9 +148,17 @@ void check_column_types(Relation table, const Oid* types, int count) {
   }
 }
 
-bool is_installed() {
-  const Oid schema = get_namespace_oid("fence_internal", true);
-  return OidIsValid(schema) && OidIsValid(get_relname_relid(shapes::install.name, schema));
+bool is_installed() { return has_table(shapes::install); }
+
+// Each format has added a table.
+int stored_format() {
+  if (!is_installed()) {
+    raise_error(not_created);
+  }
+  if (has_table(shapes::history)) {
+    return served_format;
+  }
+  return has_table(shapes::handover) ? 3 : has_table(shapes::request) ? 2 : 1;
 }
 
 const Relations& relations() {
@@ -158,7 +176,10 @@ const Relations& relations() {
   // The look-ups may fail, and may bring news themselves: then it is done again.
   const uint64_t before = changes;
   looking_up = true;
-  const Oid schema = get_namespace_oid("fence_internal", true);
+  if (stored_format() != served_format) {
+    raise_error(reasons::old_format);
+  }
+  const Oid schema = get_namespace_oid("fence_internal", false);
   Relations found;
   found.record = find(shapes::record, schema);
   found.entry = find(shapes::entry, schema);
@@ -166,6 +187,7 @@ const Relations& relations() {
   found.trim_mark = find(shapes::trim_mark, schema);
   found.value = find(shapes::value, schema);
   found.ns = find(shapes::ns, schema);
+  found.access = find(shapes::access, schema);
   found.lineage = find(shapes::lineage, schema);
   found.install = find(shapes::install, schema);
   found.protected_table = find(shapes::protected_table, schema);
@@ -175,26 +197,18 @@ const Relations& relations() {
   found.home = find(shapes::home, schema);
   found.incarnation = find(shapes::incarnation, schema);
   found.life = find(shapes::life, schema);
+  found.delegation = find(shapes::delegation, schema);
   found.external_scope = find(shapes::external_scope, schema);
   found.token_floor = find(shapes::token_floor, schema);
-  if (OidIsValid(get_relname_relid(shapes::request.name, schema))) {
-    found.term = find(shapes::term, schema);
-    found.request = find(shapes::request, schema);
-    found.lease = find(shapes::lease, schema);
-    found.policy = find(shapes::policy, schema);
-  }
-  if (OidIsValid(get_relname_relid(shapes::handover.name, schema))) {
-    found.handover = find(shapes::handover, schema);
-    found.campaign = find(shapes::campaign, schema);
-    found.protected_setting = find(shapes::protected_setting, schema);
-  }
-  if (OidIsValid(get_relname_relid(shapes::history.name, schema))) {
-    found.history = find(shapes::history, schema);
-  }
+  found.term = find(shapes::term, schema);
+  found.request = find(shapes::request, schema);
+  found.lease = find(shapes::lease, schema);
+  found.policy = find(shapes::policy, schema);
+  found.handover = find(shapes::handover, schema);
+  found.campaign = find(shapes::campaign, schema);
+  found.protected_setting = find(shapes::protected_setting, schema);
+  found.history = find(shapes::history, schema);
   find_spread(&found, schema);
-  found.access = find(found.format() == 1 ? shapes::access_of_format_1 : shapes::access, schema);
-  found.delegation =
-      find(found.format() == 1 ? shapes::delegation_of_format_1 : shapes::delegation, schema);
   found.delegations_ended = get_relname_relid("delegations_ended", schema);
   found.delegation_counter = get_relname_relid("delegation_counter", schema);
   found.life_began = get_relname_relid("life_began", schema);

@@ -21,7 +21,7 @@ struct Relations {
   OwnTable trim_mark;  // (namespace, key, epoch)
   OwnTable value;      // (namespace, key, name, epoch)
   OwnTable ns;         // (namespace)
-  OwnTable access;     // second: (namespace); not in the schema of 0.1.0
+  OwnTable access;     // second: (namespace)
   OwnTable lineage;
   OwnTable install;
   OwnTable protected_table;
@@ -34,27 +34,19 @@ struct Relations {
   OwnTable delegation;            // (scope, key); likewise; second: (holder, recalled_ms)
   OwnTable external_scope;        // (scope)
   OwnTable token_floor;           // (scope, key)
-  OwnTable request;               // (mark, incarnation, counter); not in the schema of 0.1.0
-  OwnTable lease;                 // (namespace, key); likewise
-  OwnTable policy;                // likewise
-  OwnTable term;                  // likewise
-  OwnTable handover;              // (namespace, key); not in the schema of 0.2.0
-  OwnTable campaign;              // (namespace, key, since, writer); likewise, and unlogged
-  OwnTable protected_setting;     // (relation); not in the schema of 0.2.0
-  OwnTable history;               // (namespace, key, seq); not in the schema of 0.3.0
+  OwnTable request;               // (mark, incarnation, counter)
+  OwnTable lease;                 // (namespace, key)
+  OwnTable policy;
+  OwnTable term;
+  OwnTable handover;              // (namespace, key)
+  OwnTable campaign;              // (namespace, key, since, writer); unlogged
+  OwnTable protected_setting;     // (relation)
+  OwnTable history;               // (namespace, key, seq)
   bool entry_is_secured = false;  // by row security
   Oid distributed = InvalidOid;   // the mark that fence_distribute() leaves on each node
   Oid delegation_counter = InvalidOid;
-  Oid delegations_ended = InvalidOid;  // not in the schema of 0.1.0
+  Oid delegations_ended = InvalidOid;
   Oid life_began = InvalidOid;
-
-  // The format of the schema: that of the release that made it, until ALTER EXTENSION fence UPDATE.
-  int format() const {
-    if (OidIsValid(history.table)) {
-      return 4;
-    }
-    return OidIsValid(handover.table) ? 3 : OidIsValid(request.table) ? 2 : 1;
-  }
 };
 
 constexpr int record_columns = 13;
@@ -85,9 +77,18 @@ constexpr int campaign_columns = 6;
 constexpr int history_columns = 15;
 
 // Looked up anew after anything about them changed; always the same object. ZF012 where
-// they do not exist.
+// they do not exist, or have an older format.
 const Relations& relations();
 bool is_installed();
+
+// The only format of the schema that this library serves.
+constexpr int served_format = 4;
+// That of the release that made the schema, until ALTER EXTENSION fence UPDATE. ZF012 without one.
+int stored_format();
+
+namespace reasons {
+extern const Reason old_format;
+}
 
 // That table, or nullptr where it is none of them.
 const OwnTable* find_own_table(Oid table);

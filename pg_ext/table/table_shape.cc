@@ -80,8 +80,7 @@ constexpr ColumnShape history_shape[history_columns] = {
 const Reason versions_differ = {
     Code::configuration, "Fence's library and tables have different versions",
     "reconnect, and run ALTER EXTENSION fence UPDATE if the error persists"};
-// fence_internal.foreign_part_repair, also that of 0.1.0, matches "have the …, which Fence did not
-// make" in this text.
+// fence_internal.foreign_part_repair matches "have the …, which Fence did not make" in this text.
 const Reason foreign_part = {
     Code::configuration, "Fence's tables have the %v, which Fence did not make and would ignore",
     "drop the %v"};
@@ -298,8 +297,6 @@ const TableShape access = {"access",
                            access_columns,
                            {"access_role_namespace_may_write_key", {1, 2, 3}},
                            {"access_namespace", {2}}};
-const TableShape access_of_format_1 = {
-    "access", access_shape, access_columns, {"access_role_namespace_may_write_key", {1, 2, 3}}, {}};
 const TableShape lineage = {
     "lineage", lineage_shape, lineage_columns, {"lineage_pkey", {1, 2, 5}}, {}};
 const TableShape install = {"install", install_shape, install_columns, {"install_pkey", {1}}, {}};
@@ -326,8 +323,6 @@ const TableShape delegation = {"delegation",
                                delegation_columns,
                                {"delegation_pkey", {1, 2}},
                                {"delegation_holder", {4, 10}}};
-const TableShape delegation_of_format_1 = {
-    "delegation", delegation_shape, delegation_columns, {"delegation_pkey", {1, 2}}, {}};
 const TableShape external_scope = {"external_scope",
                                    external_scope_shape,
                                    external_scope_columns,

@@ -51,10 +51,6 @@ bool has_grant(IndexScan* scan, std::string_view ns, Right right) {
 }
 
 bool is_granted(std::string_view ns, Right right) {
-  if (relations().format() == 1) {
-    IndexScan all(relations().access);
-    return has_grant(&all, ns, right);
-  }
   IndexScan named(relations().access, &OwnTable::second);
   named.equal(ns);
   const bool found = has_grant(&named, ns, right);

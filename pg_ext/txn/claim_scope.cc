@@ -43,9 +43,6 @@ bool has_room_for(int keys) {
   return int64_t{transaction_state.locked_keys} + keys <= most_locked_keys();
 }
 
-// A session of release 0.1.0 would commit past a record that is being replaced.
-bool may_hold_by_rows() { return !has_older_session() || !layer(Layer::older_library); }
-
 // In place of an earlier assertion of the key.
 void assert_claimed(const RecordName& name, const Claimant& claimant, Mode mode, uint64_t space,
                     bool locked) {
@@ -73,7 +70,7 @@ void assert_claimed(const RecordName& name, const Claimant& claimant, Mode mode,
 // A lone claim of several keys takes only two locks a key.
 ClaimScope::Form ClaimScope::form_of(FunctionCallInfo call, int keys) {
   const bool first = is_alone();
-  if (keys > 1 && !has_room_for(keys) && may_hold_by_rows()) {
+  if (keys > 1 && !has_room_for(keys)) {
     return first ? Form::first_by_rows : Form::by_rows;
   }
   if (!first) {

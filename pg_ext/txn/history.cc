@@ -11,7 +11,7 @@ namespace fence {
 
 namespace {
 
-bool keeps_history() { return settings.history_rows > 0 && relations().format() >= 4; }
+bool keeps_history() { return settings.history_rows > 0; }
 
 // A release is stored by the commit, so one earlier in this transaction is not in the record yet.
 // Nothing if the owner only raises its epoch.

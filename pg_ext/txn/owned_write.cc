@@ -40,8 +40,7 @@ void keep_by_lock(Holders* holders, const LOCKTAG& tag, LOCKMODE mode, bool conf
 // Its own, or that of its executor.
 bool has_lease(const OwnerCall& call) {
   return (namespace_rule(call.name.ns).in_space && layer(Layer::shard_evicts)) ||
-         (relations().format() > 1 &&
-          read_lease(call.name).lease.owner.writer == call.claimant.writer);
+         read_lease(call.name).lease.owner.writer == call.claimant.writer;
 }
 
 // The record is read after the list was made, so that nobody in it is a successor.

@@ -1,6 +1,7 @@
 // The foreign tables behind shard_assignments and executors. Their columns are in the order of
 // sql/pg/shard/shards.sql.
 #include "pg_ext/base/clock.h"
+#include "pg_ext/base/rows.h"
 #include "pg_ext/call/arguments.h"
 #include "pg_ext/shard/space_change.h"
 #include "pg_ext/view/view_table.h"
@@ -130,6 +131,38 @@ void count_shards(const ViewRow& row) {
   row.set_number(executor_revoking, recalled);
 }
 
+// Returns the rows of a foreign table from a function. Its further columns are NULL.
+Datum return_all(FunctionCallInfo fcinfo, const ViewTable& view) {
+  constexpr int most_columns = 12;
+  Datum values[most_columns] = {};
+  bool nulls[most_columns];
+  Rows rows(fcinfo);
+  RowMemory memory;
+  IndexScan scan(relations().*view.source);
+  scan.begin(GetActiveSnapshot());
+  const ViewRow row = {scan.row(), values, nulls, ~ColumnSet{0}, palloc0(view.memo_size)};
+  const auto add = [&] {
+    std::memset(nulls, true, sizeof nulls);
+    slot_getallattrs(row.stored);
+    for (int i = 0; i < view.key_columns; ++i) {
+      row.set(i, row.stored->tts_values[i]);
+    }
+    if (view.fill(row)) {
+      view.fill_expensive(row);
+      rows.add(values, nulls);
+    }
+    return true;
+  };
+  while (scan.next()) {
+    if (view.may_see(bytes_at(row.stored, 0))) {
+      memory.run(add);
+    }
+  }
+  scan.end();
+  memory.end();
+  return 0;
+}
+
 }  // namespace
 
 ViewTable views::shards() {
@@ -159,5 +192,9 @@ ViewTable views::executors() {
           counts,
           count_shards};
 }
+
+// fence_doctor reads the two tables through these functions.
+FENCE_FUNCTION(fence_pg_assignments) { return return_all(fcinfo, views::shards()); }
+FENCE_FUNCTION(fence_pg_executors) { return return_all(fcinfo, views::executors()); }
 
 }  // namespace fence

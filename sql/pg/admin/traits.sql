@@ -90,7 +90,7 @@ BEGIN ATOMIC
     ('fence_namespaces',           'read',  false, false),
     ('fence_refusals',             'read',  false, false),
     ('fence_stat',                 'read',  false, false),
-    -- Internal functions behind views
+    -- Internal functions that views call, or that dumps grant
     ('may_read',                   'read',  false, false),
     ('assignments',                'read',  false, false),
     ('entries',                    'read',  false, false),

@@ -56,12 +56,10 @@ RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_drain_status';
 COMMENT ON FUNCTION fence.membership_drain_status() IS
 'Reports whether this home can be removed, as {"complete", "waiting_for", "outstanding", "remaining_ms", "holders"}. waiting_for is "leaving" while the home still grants locks, "delegations" while some are held, "quarantine" while those of an earlier incarnation may be in use externally, and otherwise null. For administrators.';
 
--- No view uses it, but a dump of 0.1.0 grants it.
 CREATE FUNCTION fence_internal.delegations()
 RETURNS TABLE(scope text, key text, holder text, token text, remaining_ms bigint, recalled boolean, recovery boolean, held boolean,
   hash bigint, holder_hash bigint) LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_delegations';
-COMMENT ON FUNCTION fence_internal.delegations() IS
-'Returns the latest delegation of each key that the caller may read, whether it is held, and the lock tag hashes of the key and its holder';
+COMMENT ON FUNCTION fence_internal.delegations() IS 'Raises ZF012. It exists because dumps grant it.';
 
 CREATE FUNCTION fence_internal.home_state()
 RETURNS TABLE(epoch bigint, active boolean, sound boolean, counter bigint, highest bigint) LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_home_state';

@@ -40,17 +40,15 @@ CREATE FOREIGN TABLE fence_internal.named_values(
 ) SERVER fence_records;
 COMMENT ON FOREIGN TABLE fence_internal.named_values IS 'Rows of fenced_values that the caller may read';
 
--- No view uses these three, but a dump of 0.1.0 grants them.
 CREATE FUNCTION fence_internal.entries(namespace text, key text)
 RETURNS TABLE(idx bigint, epoch bigint, payload bytea) STABLE LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_entries';
-COMMENT ON FUNCTION fence_internal.entries(text, text) IS 'Returns all entries of a key in ascending order';
+COMMENT ON FUNCTION fence_internal.entries(text, text) IS 'Raises ZF012. It exists because dumps grant it.';
 CREATE FUNCTION fence_internal.extent(namespace text, key text)
 RETURNS TABLE(first_idx bigint, last_idx bigint, length bigint) STABLE LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_extent';
-COMMENT ON FUNCTION fence_internal.extent(text, text) IS
-'Returns the first idx, the last idx (including trimmed entries) and the number of entries of a key''s log';
+COMMENT ON FUNCTION fence_internal.extent(text, text) IS 'Raises ZF012. It exists because dumps grant it.';
 CREATE FUNCTION fence_internal."values"(namespace text, key text)
 RETURNS TABLE(name text, epoch bigint, value bytea) STABLE LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_values';
-COMMENT ON FUNCTION fence_internal."values"(text, text) IS 'Returns the named values of a key';
+COMMENT ON FUNCTION fence_internal."values"(text, text) IS 'Raises ZF012. It exists because dumps grant it.';
 
 CREATE VIEW fence.oplog_metadata AS
 SELECT namespace, key, epoch, writer FROM fence_internal.records WHERE NOT deleted AND writer IS NOT NULL;

@@ -46,7 +46,7 @@ CREATE FUNCTION fence_internal.assignments()
 RETURNS TABLE(space text, shard integer, epoch bigint, executor text, writer text, address text, remaining_ms bigint, ownerless_ms bigint,
   revoke_ms bigint, next text, mark bigint, claimant_mark bigint) LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_assignments';
 COMMENT ON FUNCTION fence_internal.assignments() IS
-'Returns the shards of all spaces that the caller may read, with the lock tag hashes of each shard and its owner';
+'Returns the shards of all spaces that the caller may read; mark and claimant_mark are NULL';
 CREATE FUNCTION fence_internal.executors()
 RETURNS TABLE(space text, executor text, writer text, address text, remaining_ms bigint, shards bigint, revoking bigint, replacements bigint)
 LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_executors';

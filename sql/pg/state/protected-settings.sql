@@ -1,4 +1,3 @@
--- Apart from the table protected, whose columns a session with the library of 0.2.0 still checks.
 CREATE TABLE fence_internal.protected_setting(
   relation regclass NOT NULL PRIMARY KEY,
   protected_as text NOT NULL,
