@@ -13,7 +13,7 @@ constexpr int64_t longest_interval_ms = 1'000'000'000'000'000;
 // A tick from here to a day ahead is taken for a Unix time in seconds.
 constexpr int64_t least_time_tick = 1'000'000'000;
 
-// The values that a job's key has. Clients of 0.3.0 read and write the first two.
+// The values that a job's key has.
 struct JobMarks {
   FoundValue tick;       // the last one that is done
   FoundValue started;    // the date of the last success with an interval
@@ -27,7 +27,7 @@ constexpr std::string_view attempted_mark = "fence.attempted";
 constexpr std::string_view finished_mark = "fence.finished";
 // An epoch. Those after the last success, up to this one, were no attempts.
 constexpr std::string_view skipped_mark = "fence.skipped";
-// The latest step, on SQLite and from clients of 0.3.0.
+// The latest step on SQLite. On PostgreSQL, only the data of 0.3.0 has it.
 constexpr std::string_view step_mark = "fence.step";
 
 // read(name, FoundValue*) returns false if it has failed.

@@ -48,8 +48,7 @@ Count count_held(const RecordName& name, const WriterHash* holder, int64_t count
   auto scan = DelegationScan::listed(holder);
   while (scan.next()) {
     const Delegation& one = scan.stored().delegation;
-    if (is_held(one, moment) && !same_record(scan.name(), name) &&
-        (holder == nullptr || one.holder == *holder)) {
+    if (is_held(one, moment) && !same_record(scan.name(), name)) {
       ++held;
     }
   }

@@ -38,7 +38,7 @@ FENCE_FUNCTION(fence_pg_pending) {
   while (scan.next()) {
     const RecordName& name = scan.name();
     const Delegation& one = scan.stored().delegation;
-    if (one.holder == holder && is_held(one, moment_of(name.ns, life)) && may_read(name.ns) &&
+    if (is_held(one, moment_of(name.ns, life)) && may_read(name.ns) &&
         (one.recalled_ms != 0 || is_waited_for(name))) {
       Datum values[3] = {text_datum(name.ns), text_datum(name.key), token_datum(one)};
       bool nulls[3] = {};

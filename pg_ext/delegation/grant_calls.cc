@@ -241,8 +241,7 @@ int find_own_locks(const WriterHash& holder, RecordName** locks) {
   auto scan = DelegationScan::listed(&holder);
   while (scan.next()) {
     const Delegation& one = scan.stored().delegation;
-    const bool held = one.holder == holder && is_held(one, moment_of(scan.name().ns, life));
-    if (!held || !may_write(scan.name().ns)) {
+    if (!is_held(one, moment_of(scan.name().ns, life)) || !may_write(scan.name().ns)) {
       continue;
     }
     if (count == room) {

@@ -183,7 +183,7 @@ EntryWriter::Other EntryWriter::attempt(const NewEntry& entry) {
   ItemPointerSetInvalid(&mine_);
   Other other = reserved_ ? Other() : reserve(entry, entry.idx);
   if (other.outcome == Outcome::stored) {
-    other = insert_or_take_back(entry);  // a session that still runs 0.1.0 reserves nothing
+    other = insert_or_take_back(entry);  // A restore inserts rows without a reservation.
   }
   if (reserved_ && staged_done_ == staged_count_) {
     end_reservation();

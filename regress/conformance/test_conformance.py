@@ -14,15 +14,10 @@ DATABASES = {
     "partitioned": (Postgresql("SET fence.entry_partitions = 3; CREATE EXTENSION fence"),
                     [pytest.mark.long(but="append")]),
     # A package upgrade replaces the library before anyone runs ALTER EXTENSION.
-    **{f"not_upgraded_{version.replace('.', '_')}":
-       (Postgresql(f"CREATE EXTENSION fence VERSION '{version}'"),
-        [pytest.mark.long] if version in release.VERSIONS[1:-1] else [])
-       for version in release.VERSIONS},
+    "not_upgraded": (Postgresql(f"CREATE EXTENSION fence VERSION '{release.LAST}'"), []),
     "sql": (SqlEdition(), [QUICK, EVERY_BUILD, pytest.mark.sql_edition]),
     "sql_pinned": (SqlEdition("SELECT fence.fence_pin_search_path()"), [pytest.mark.long]),
 }
-NEEDS_UPGRADE = {"delegations_late", "leases", "leases_transaction", "leases_extension",
-                 "driver_arguments", "policy"}
 # The files that do not run on the SQL edition, each with what it lacks for them.
 NEEDS_EXTENSION = {
     "delegations": "delegations",
@@ -43,18 +38,7 @@ NEEDS_EXTENSION = {
     "sweep_extension": "modes, shards, and ZF012 for fence_sweep inside a block",
     "transaction_doomed": "ZF009: a refusal that a savepoint swallows does not prevent the commit",
 }
-NEEDS_0_3_0 = {"campaigns", "protect_settings", "test_reset"}
-NEEDS_0_4_0 = {"fence_shard", "history", "jobs"}
-NEEDS_0_9_0 = {"try_fence_lock"}
-NEEDS_0_8_0 = {"fence_lock"} | NEEDS_0_9_0
-NEEDS_0_6_0 = {"sweep", "sweep_extension"} | NEEDS_0_8_0
-EXCLUDED = {"not_upgraded_0_1_0": NEEDS_UPGRADE | NEEDS_0_3_0 | NEEDS_0_4_0 | NEEDS_0_6_0,
-            "not_upgraded_0_2_0": NEEDS_0_3_0 | NEEDS_0_4_0 | NEEDS_0_6_0,
-            "not_upgraded_0_3_0": NEEDS_0_4_0 | NEEDS_0_6_0,
-            "not_upgraded_0_4_0": NEEDS_0_6_0, "not_upgraded_0_5_0": NEEDS_0_6_0,
-            "not_upgraded_0_6_0": NEEDS_0_8_0, "not_upgraded_0_7_0": NEEDS_0_8_0,
-            "not_upgraded_0_8_0": NEEDS_0_9_0,
-            "sql": NEEDS_EXTENSION, "sql_pinned": NEEDS_EXTENSION}
+EXCLUDED = {"sql": NEEDS_EXTENSION, "sql_pinned": NEEDS_EXTENSION}
 
 
 @pytest.fixture(name="engine")

@@ -12,7 +12,7 @@ from pgserver import TOP
 # For each implementation: stored data opens whole, restores, and equals a new installation.
 UPGRADES = {
     "pg/admin/test_upgrade.py": ["the_cluster_opens_whole and updated", "the_dump_restores_whole",
-                                 "the_cluster_opens_whole and library_only", "equals_a_fresh_one"],
+                                 "equals_a_fresh_one"],
     "sqlite/admin/test_upgrade.py": ["opens_whole and file-upgraded", "equals_a_fresh_one",
                                      "opens_whole and dump-upgraded"],
     "portable/test_install.py": ["restores_whole and upgraded", "equals_a_new_one"]}
@@ -26,7 +26,7 @@ def test_the_gate_upgrades_every_release():
     assert released[::-1] == release.VERSIONS
     wanted = [(path, f"{words} and {version}") for path in UPGRADES for words in UPGRADES[path]
               for version in released if (path, version) != ("portable/test_install.py", "0.1.0")]
-    assert gate.left_out([*wanted, ("conformance/test_conformance.py", "not_upgraded_0_1_0")]) == []
+    assert gate.left_out([*wanted, ("conformance/test_conformance.py", "not_upgraded")]) == []
 
 
 def test_a_long_or_missing_test_counts_as_left_out():

@@ -189,7 +189,7 @@ def empty_database(server, request):
         yield Trapped(server, database, request.param)
 
 
-@pytest.mark.parametrize("version", release.marked([None, "0.3.0"]))
+@pytest.mark.parametrize("version", release.marked([None, release.SERVED[0]]))
 def test_no_function_runs_a_users_code_as_another_role(fence, version):
     fence.install(version)
     fence.admit_tenant()
@@ -245,11 +245,9 @@ def test_new_objects_get_nothing_from_default_privileges(fence):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("version", release.VERSIONS[release.VERSIONS.index("0.4.0"):])
-def test_nor_do_those_of_a_release_that_is_installed_by_name(fence, version):
-    """They would if the server made that version from the script of 0.1.0 and the steps."""
+def test_nor_do_those_of_the_last_release_when_it_is_installed_by_name(fence):
     fence.run(fence.installer, DEFAULTS)
-    fence.install(version)
+    fence.install(release.LAST)
     assert fence.run(USER, PRIVILEGES) == []
 
 

@@ -113,7 +113,7 @@ def test_an_upgrade_that_meets_a_dump_gives_up(db, edition):
 
 @pytest.mark.long
 @EACH_EDITION
-@pytest.mark.parametrize("version", release.VERSIONS[-1:])
+@pytest.mark.parametrize("version", [release.LAST])
 def test_an_upgrade_gives_up_behind_an_open_grant(db):
     with db.observer.transaction():
         db.ask("SELECT fence_grant_reader('app')")

@@ -1,13 +1,13 @@
 """The cluster and the dump of each release, under this library. See migrations/README.md."""
 import os
-import re
 import shutil
 import subprocess
 import tarfile
 
+import psycopg
 import pytest
 import release
-from copies import by_pg_upgrade, load, outcome
+from copies import by_pg_upgrade, dump, load, outcome
 from pgserver import Server
 from release import A, B, catalog
 
@@ -15,6 +15,25 @@ UPDATE = "ALTER EXTENSION fence UPDATE"
 SERIOUS = "SELECT object, problem FROM fence_doctor() WHERE severity <> 'info' ORDER BY 1, 2"
 OF_TABLES = "SELECT * FROM fence_doctor() WHERE severity = 'error' AND object ~ '^(table|trigger)'"
 EVERY_RELEASE = pytest.mark.parametrize("version", release.VERSIONS, indirect=True)
+REFUSED = [version for version in release.VERSIONS if version not in release.SERVED]
+EVERY_OLD_FORMAT = pytest.mark.parametrize("version", REFUSED, indirect=True)
+# These show counters, or the table of grants, without asking the library about the schema.
+WITHOUT_FORMAT = ["fence_grants", "fence_refusals", "fence_stat"]
+CALLS = [f"oplog_metadata_upsert('orders', 'o-1', 8, '{B}')",
+         f"fenced_append('orders', 'o-1', 7, '{A}', 13, 'new')",
+         f"fenced_put('orders', 'o-1', 7, '{A}', 'name', 'new')",
+         f"fenced_delete('orders', 'o-1', 7, '{A}')", f"fence_check('orders', 'o-1', 7, '{A}')",
+         f"delegation_grant('docs', 'd2', '{B}', 1000, 0)", f"delegation_release_all('{A}')",
+         f"executor_register('fleet', '{B}', '{B}', 'host-1:80')", "oplog_read('orders', 'o-1')",
+         "oplog_keys('orders')", "membership_current()", "fence_namespace_set('new', 'optional')",
+         "fence_purge('orders', 0)", "fence_reset('orders', 'o-1', 1)", "fence_adopt()",
+         "fence_unprotect('job')", "fence_grant_reader('app')", "fence_revoke_reader('auditor')",
+         "fence_doctor()", "fence_verify()"]
+LEASE_CALLS = ["fence_acquire('orders', 'new')", f"fence_renew('orders', 'leased', 8, '{A}')",
+               f"fence_release('orders', 'leased', 8, '{A}')", "fence_policy_set('local')",
+               "fence_install()"]
+WRITES = ["INSERT INTO job VALUES ('new', 1)", "UPDATE job SET v = 2", "DELETE FROM job",
+          "TRUNCATE job", "INSERT INTO part VALUES (1, 'b')"]
 NEW_INSTALLATION = True
 
 
@@ -44,6 +63,7 @@ class Released(Server):
                      " UPDATE fence_internal.term SET server = 0;"
                      " ALTER TABLE fence_internal.term ENABLE ALWAYS TRIGGER guard_rows")
         if self.release != release.archived(self.release):
+            release.create_extension(self, self.release)  # It supplies the steps.
             self.sql(f"{UPDATE} TO '{self.release}'")
 
 
@@ -69,13 +89,31 @@ def connect(server, database="fence"):
     return server.connect(dbname=database, options="-c search_path=public,fence")
 
 
-def create(server, database, version="", partitions=1):
-    """A new database with the same roles, grants and state as the fixture."""
+def create(server, database, version=None, partitions=1):
+    """A new database with the same roles, grants and state as the fixture. A format that is not
+    served gets them after its update."""
     server.sql(f"CREATE DATABASE {database}")
-    server.sql(f"SET fence.entry_partitions = {partitions}; CREATE EXTENSION fence {version}",
-               database)
+    server.sql(f"SET fence.entry_partitions = {partitions};"
+               + release.create_extension(server, version), database)
+    if version in REFUSED:
+        server.sql(UPDATE, database)
     release.store_pg_state(server, database, server.release)
     return database
+
+
+def contents(server):
+    """The catalog, and the rows of all tables and sequences, also of those that no dump has."""
+    names = server.sql("SELECT oid::regclass FROM pg_class WHERE relkind IN ('r', 'S')"
+                       " AND relnamespace::regnamespace::text IN ('fence_internal', 'public')")
+    with connect(server) as db:
+        return catalog(server, "fence"), release.answers(db, map("TABLE {}".format, names.split()))
+
+
+def assert_refused(db, statement):
+    with pytest.raises(psycopg.Error) as raised:
+        db.execute(statement)
+    said = raised.value.diag
+    assert (said.sqlstate, said.message_hint) == ("ZF012", f"run {UPDATE}"), statement
 
 
 def assert_same_answers(db, version):
@@ -114,21 +152,17 @@ def test_the_fixture_has_a_row_in_every_table(shared):
     assert tables and set(empty) <= {"policy"}
 
 
-def test_the_library_alone_makes_a_loop_of_appends_safe(old):
-    old.sql(f"SELECT fence.oplog_metadata_upsert('orders', 'loop', 1, '{A}')")
-    old.sql(f"""DO $$ DECLARE i int; BEGIN FOR i IN SELECT generate_series(1, 200) LOOP
-                  PERFORM fence.fenced_append('orders', 'loop', 1, '{A}', i, 'p');
-                END LOOP; END $$""")
-    assert old.sql("SELECT length FROM fence.oplog_status WHERE key = 'loop'") == "200"
-
-
-@pytest.mark.parametrize("updated", [False, True], ids=["library_only", "updated"])
-@EVERY_RELEASE
+@pytest.mark.parametrize("version, updated", [
+    *(pytest.param(version, True, id=f"{version}-updated") for version in release.VERSIONS),
+    pytest.param(release.LAST, False, id=f"{release.LAST}-library_only")], indirect=["version"])
 def test_the_cluster_opens_whole_and_its_owners_go_on(old, version, updated):
     with connect(old) as db:
-        assert_whole(db, version)
+        if version in REFUSED:
+            assert_refused(db, "TABLE oplog_status")
+        else:
+            assert_whole(db, version)
         if updated:
-            old.sql(UPDATE)  # beside a session that has used the old objects
+            old.sql(UPDATE)  # The session has used the old objects, and goes on with the new ones.
             assert_whole(db, version)
             assert db.execute(OF_TABLES).fetchall() == []
             for role, epoch, won in ("auditor", "42501", "42501"), ("app", "1", True):
@@ -149,39 +183,76 @@ def test_the_cluster_opens_whole_and_its_owners_go_on(old, version, updated):
         assert [int(shard["epoch"]) > 1 for shard in lease["shards"]] == [True] * 4
 
 
+@EVERY_OLD_FORMAT
+def test_an_old_format_is_refused_with_the_remedy_and_nothing_changes(shared, version):
+    before = contents(shared)
+    with connect(shared) as db:
+        views = db.execute("SELECT 'TABLE ' || viewname FROM pg_views WHERE schemaname = 'fence'"
+                           " AND viewname <> ALL (%s)", [WITHOUT_FORMAT]).fetchall()
+        assert len(views) > 10
+        calls = [f"SELECT {call}" for call in CALLS + LEASE_CALLS * (version != "0.1.0")]
+        for statement in *(view for view, in views), *calls, *WRITES:
+            assert_refused(db, statement)
+        with db.transaction(force_rollback=True):
+            assert_refused(db, f"SELECT fence_assert('orders', 'o-1', 7, '{A}')")
+        found = outcome(db, "SELECT fence_capabilities()")
+        assert (found["format"], found["fencing"]) == (REFUSED.index(version) + 1, False)
+        assert "must be upgraded" in found["reason"]
+    assert contents(shared) == before
+
+
+@EVERY_OLD_FORMAT
+def test_an_old_format_blocks_neither_other_tables_nor_its_removal(old):
+    old.sql("CREATE TABLE other(id int); ALTER TABLE other ADD v int; INSERT INTO other VALUES (1);"
+            " DROP TABLE other")
+    old.sql("VACUUM ANALYZE")
+    old.sql("SET client_min_messages = error; DROP EXTENSION fence CASCADE")
+    assert old.sql("UPDATE job SET v = 2 RETURNING id") == "o-1"
+    assert old.sql("SELECT nspname FROM pg_namespace WHERE nspname = 'fence_internal'") == ""
+
+
 @pytest.mark.parametrize("version", ["0.3.0"])
 def test_the_history_begins_with_the_update(old):
+    old.sql(UPDATE)
     with connect(old) as db:
         db.execute("SET ROLE app")
-        turn = "SELECT fence_acquire('orders', 'turns'), fence_depose('orders', 'turns')"
-        db.execute(turn)
-        old.sql(UPDATE)
-        db.execute(turn)
-        assert db.execute("SELECT seq, epoch, role FROM fence_history WHERE key = 'turns'"
-                          ).fetchall() == [(1, 2, "app")]
-    old.sql("CREATE DATABASE old_test")
-    old.sql("CREATE EXTENSION fence VERSION '0.3.0'; SELECT fence.fence_test_reset()", "old_test")
+        db.execute("SELECT fence_depose('orders', 'o-1')")
+        assert db.execute("SELECT key, seq, epoch, role FROM fence_history WHERE seq IS NOT NULL"
+                          ).fetchall() == [("o-1", 1, 7, "app")]
 
 
-def test_a_session_from_before_the_update_gets_its_fixes(old):
-    with connect(old) as db:
-        grant = f"SELECT delegation_grant('new', 'k', '{A}', 60000, 30000, '{{}}')->>'token'"
-        db.execute("SELECT membership_install(9, jsonb_build_array(membership_current()->'home'))")
-        outcome(db, grant.format("r0"))
+@pytest.mark.parametrize("version", [release.LAST])
+def test_the_update_from_the_last_release_runs_beside_an_open_transaction(old):
+    with connect(old) as db, db.transaction():
+        db.execute("SET ROLE app")
+        db.execute(f"SELECT fenced_append('orders', 'o-1', 7, '{A}', 13, 'before')")
+        db.execute(f"SELECT fence_assert('orders', 'o-1', 7, '{A}'); UPDATE job SET v = 2")
         old.sql(UPDATE)
-        first, _, duplicate = (outcome(db, grant.format(name)) for name in ("r1", "r2", "r1"))
-        assert duplicate == first and len(first) == 50
+        db.execute(f"SELECT fenced_append('orders', 'o-1', 7, '{A}', 14, 'after')")
+        db.execute("UPDATE job SET v = v + 1")
+    assert old.sql(f"SELECT v, fence.oplog_metadata_upsert('orders', 'o-1', 8, '{B}') FROM job"
+                   ) == "3|14"
+
+
+def test_the_functions_that_only_dumps_name_raise_an_error(server):
+    with connect(server) as db:
+        for call in "delegations()", "entries('n', 'k')", "extent('n', 'k')", "values('n', 'k')":
+            with pytest.raises(psycopg.Error, match="exists only so that dumps can be restored"):
+                db.execute(f"SELECT fence_internal.{call}")
 
 
 def test_the_frozen_script_is_the_one_that_the_release_installed(shared, version):
-    frozen = create(shared, "frozen", f"VERSION '{version}'")
-    made = catalog(shared, frozen)
-    if version == "0.1.0":  # later libraries add an argument to the triggers that they create
-        made = [re.sub(r"check_row\('.*'\)", "check_row()", line) for line in made]
-    # The extension's comment comes from the control file, not from the script.
-    comment = "COMMENT ON EXTENSION "
-    assert ([line for line in made if not line.startswith(comment)]
-            == [line for line in catalog(shared, "fence") if not line.startswith(comment)])
+    """The cluster has grants and protected tables too, which an old format cannot be given."""
+    shared.sql("CREATE DATABASE frozen")
+    shared.sql(release.create_extension(shared, version), "frozen")
+
+    def definitions(database):
+        lines = catalog(shared, database, "--extension=fence", "--schema=fence*", "--no-privileges")
+        # The extension's comment comes from the control file, not from the script.
+        return [line for line in lines if not line.startswith("COMMENT ON EXTENSION ")]
+
+    made = definitions("frozen")
+    assert len(made) > 1000 and made == definitions("fence")
 
 
 @EVERY_RELEASE
@@ -198,14 +269,13 @@ def test_the_updated_catalog_equals_a_fresh_one(old):
 
 
 def test_so_does_one_with_partitioned_entries(shared, version):
-    shared.sql(UPDATE, create(shared, "parts_updated", f"VERSION '{version}'", partitions=3))
+    shared.sql(UPDATE, create(shared, "parts_updated", version, partitions=3))
     fresh = create(shared, "parts_fresh", partitions=3)
     assert catalog(shared, "parts_updated") == catalog(shared, fresh)
 
 
-@pytest.mark.long(but=release.VERSIONS[-1])
-@EVERY_RELEASE
-def test_every_function_and_column_of_the_release_is_still_there(shared):
+@pytest.mark.parametrize("version", [release.LAST], indirect=True)
+def test_every_function_and_column_of_the_last_release_is_still_there(shared):
     interface = (
         "SELECT format('%s(%s) %s', proname, pg_get_function_arguments(oid),"
         " pg_get_function_result(oid)) FROM pg_proc WHERE pronamespace = 'fence'::regnamespace"
@@ -218,23 +288,28 @@ def test_every_function_and_column_of_the_release_is_still_there(shared):
 
 @pytest.mark.needs_server("pg18")
 @pytest.mark.parametrize("updated", [False, True], ids=["library_only", "updated"])
-@pytest.mark.expects_in_log("lacks the fixes")
 def test_pg_upgrade_to_another_major_keeps_all_and_needs_adoption(version, updated):
     """suites.mk names the build and the server of 15; PG_CONFIG is the later one."""
     with Released(version, os.environ.get("FENCE_OLD_BUILD"),
                   pg_config=os.environ.get("FENCE_OLD_PG_CONFIG")) as old, Server() as new:
         if updated:
             old.sql(UPDATE)
+        served = updated or version in release.SERVED
         with connect(old) as db:
-            findings = db.execute(SERIOUS).fetchall()
+            findings = db.execute(SERIOUS).fetchall() if served else None
         by_pg_upgrade(old, new)
         with connect(new) as db:
+            if not served:
+                assert_refused(db, "SELECT fence_adopt()")
+                new.sql(UPDATE)
             assert_same_answers(db, release.archived(version))
             claim = f"SELECT oplog_metadata_upsert('orders', 'o-1', 8, '{B}')"
             append = f"SELECT fenced_append('orders', 'o-1', 7, '{A}', 13, 'late')"
             assert (outcome(db, claim), outcome(db, append)) == ("ZF007", "ZF007")
             db.execute("SELECT fence_adopt()")
-            assert db.execute(SERIOUS).fetchall() == findings
+            if served:
+                assert db.execute(SERIOUS).fetchall() == findings
+            assert db.execute(OF_TABLES).fetchall() == []
             assert outcome(db, claim) == 12
             assert outcome(db, append) == "ZF001"
             assert_fenced(db, 8, B)
@@ -242,20 +317,29 @@ def test_pg_upgrade_to_another_major_keeps_all_and_needs_adoption(version, updat
             assert db.execute(errors).fetchall() == []
 
 
+def assert_restores_whole(server, file, version):
+    server.sql("CREATE DATABASE restored")
+    load(server, file, "restored")
+    with connect(server, "restored") as db:
+        assert_same_answers(db, version)
+        claim = f"SELECT oplog_metadata_upsert('orders', 'o-1', 8, '{B}')"
+        assert outcome(db, claim) == "ZF007"
+        assert db.execute(OF_TABLES).fetchall() == []
+        db.execute("SELECT fence_adopt()")
+        assert db.execute(OF_TABLES).fetchall() == []
+        assert outcome(db, claim) == 12
+        assert_fenced(db, 8, B)
+        assert db.execute("SELECT * FROM fence_verify() WHERE severity = 'error'").fetchall() == []
+
+
 @EVERY_RELEASE
 def test_the_dump_restores_whole_and_is_fenced(version):
     with Server() as server:
         server.sql(release.ROLES)
-        server.sql("CREATE DATABASE restored")
-        load(server, release.unpack_dump(release.PG, version, server.folder), "restored")
-        with connect(server, "restored") as db:
-            assert_same_answers(db, version)
-            claim = f"SELECT oplog_metadata_upsert('orders', 'o-1', 8, '{B}')"
-            assert outcome(db, claim) == "ZF007"
-            assert db.execute(OF_TABLES).fetchall() == []
-            db.execute("SELECT fence_adopt()")
-            assert db.execute(OF_TABLES).fetchall() == []
-            assert outcome(db, claim) == 12
-            assert_fenced(db, 8, B)
-            errors = "SELECT * FROM fence_verify() WHERE severity = 'error'"
-            assert db.execute(errors).fetchall() == []
+        assert_restores_whole(server, release.unpack_dump(release.PG, version, server.folder),
+                              version)
+
+
+@pytest.mark.parametrize("version", [*REFUSED, release.LAST], indirect=True)
+def test_so_does_a_dump_before_the_update(shared, version):
+    assert_restores_whole(shared, dump(shared, "fence"), release.archived(version))

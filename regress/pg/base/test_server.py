@@ -22,7 +22,8 @@ def test_each_server_loads_the_build_that_it_was_given(server, tmp_path):
         shutil.copy(file, other)
     with open(other / "fence.so", "ab") as library:
         library.write(b"another build")
-    with open(max(other.glob("fence--?.?.?.sql")), "a", encoding="utf-8") as script:
+    version = server.sql("SELECT fence.fence_version()")
+    with open(other / f"fence--{version}.sql", "a", encoding="utf-8") as script:
         script.write("COMMENT ON SCHEMA fence IS 'another build';")
 
     with Server(build=tmp_path) as second:

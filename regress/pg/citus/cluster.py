@@ -1,21 +1,23 @@
 """A Scene on the coordinator of a new database that three servers share."""
 from pgserver import DATABASE, PORT
+from release import create_extension
 from scene import Scene
 
 SHARD = "get_shard_id_for_distribution_column('fence_internal.record', %s::text)"
 
 
 class Cluster(Scene):
-    def __init__(self, servers, version=""):
+    def __init__(self, servers, version=None):
         coordinator, *self.workers = servers
         for server in servers:
             server.sql(f"DROP DATABASE {DATABASE} WITH (FORCE)", "postgres")
             server.sql(f"CREATE DATABASE {DATABASE}", "postgres")
             server.sql("CREATE EXTENSION citus")
+            create = create_extension(server, version)  # Every node needs the release's script.
         coordinator.sql(f"SELECT citus_set_coordinator_host('{coordinator.folder}', {PORT})")
         for worker in self.workers:
             coordinator.sql(f"SELECT citus_add_node('{worker.folder}', {PORT})")
-        coordinator.sql(f"CREATE EXTENSION fence {version}")
+        coordinator.sql(create)
         super().__init__(coordinator)
 
     def nodes(self, key=None):

@@ -10,6 +10,7 @@ import pytest
 from pg.citus.cluster import Cluster
 from pg.locks import outcome
 from pgserver import Server
+from release import SERVED
 from scene import Background, wait_until
 
 
@@ -23,23 +24,29 @@ def as_owner(cluster: Cluster, function: str, owner: Any) -> Any:
                        owner["writer"])
 
 
-@pytest.fixture(name="either",
-                params=["new", "upgraded", "upgraded in a block", "from 0.3.0", "from 0.8.0"])
+def grant_and_claim(cluster: Cluster) -> None:
+    cluster.grant("n")
+    cluster.claim(1, "old")
+    cluster.append(1, 1, key="old")
+    assert cluster.ask("SELECT key FROM fence.oplog_metadata") == "old"
+
+
+@pytest.fixture(name="either", params=[
+    pytest.param((None, False), id="new"), pytest.param(("0.1.0", False), id="upgraded"),
+    pytest.param(("0.1.0", True), id="upgraded in a block"),
+    *(pytest.param((version, True), id=f"from {version}") for version in ("0.3.0", SERVED[0]))])
 def new_or_upgraded(servers: list[Server], request: pytest.FixtureRequest) -> Iterator[Cluster]:
-    """With a key that was claimed before the upgrade, and a role that was granted before it."""
-    version = {"new": "", "from 0.3.0": "VERSION '0.3.0'",
-               "from 0.8.0": "VERSION '0.8.0'"}.get(request.param, "VERSION '0.1.0'")
+    """With a claimed key and a granted role, both from before the upgrade if the format allows."""
+    version, in_block = request.param
     with contextlib.closing(Cluster(servers, version)) as cluster:
         cluster.ask("SELECT fence.fence_distribute()")
-        cluster.grant("n")
-        cluster.claim(1, "old")
-        cluster.append(1, 1, key="old")
-        assert cluster.ask("SELECT key FROM fence.oplog_metadata") == "old"
-        if request.param == "upgraded":
-            cluster.observer.execute("ALTER EXTENSION fence UPDATE")
-        elif version:
-            with cluster.observer.transaction():
+        if version in SERVED:
+            grant_and_claim(cluster)
+        if version:
+            with cluster.observer.transaction() if in_block else contextlib.nullcontext():
                 cluster.observer.execute("ALTER EXTENSION fence UPDATE")
+        if version not in SERVED:
+            grant_and_claim(cluster)
         assert cluster.append(1, 2, key="old") == 2
         yield cluster
 

@@ -78,8 +78,7 @@ def test_200_waiters_that_have_written_all_commit(large, edition):
         assert db.ask("SELECT n FROM counter") == 200
 
 
-@pytest.mark.parametrize("version", release.marked(release.VERSIONS[1:]))
-def test_waiters_from_before_an_upgrade_of_the_sql_edition_are_served_in_order(large, version):
+def test_waiters_from_before_an_upgrade_of_the_sql_edition_are_served_in_order(large):
     def queue_up(*calls):
         for before, call in calls:
             waiters.append(one := db.connect())
@@ -89,10 +88,10 @@ def test_waiters_from_before_an_upgrade_of_the_sql_edition_are_served_in_order(l
 
     acquires = [(before, "fence_acquire('n', 'k', 0, 60000)") for before in ("", "", WRITE)]
     locks = [(before, "fence_lock('n', 'k')") for before in ("", WRITE)]
-    with installed(large, "sql", version) as db:
+    with installed(large, "sql", release.LAST) as db:
         db.observer.execute("CREATE TABLE noted(pid int); CREATE TABLE served(n serial, place int)")
         first, waiters = db.ask("SELECT fence_acquire('n', 'k', 3600000)"), []
-        queue_up(*acquires, *locks * (version >= "0.8.0"))
+        queue_up(*acquires, *locks)
         db.upgrade()
         queue_up(*locks, *acquires)
         assert db.ask(f"SELECT fence_release('n', 'k', 1, '{first['writer']}')")

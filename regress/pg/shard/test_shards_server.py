@@ -135,18 +135,6 @@ def test_promotion_mints_everything_anew(primary, standby):
         assert outcome(space.connection, claim.format(epoch)) is None, call
 
 
-def test_promotion_mints_above_lost_epochs_before_the_update_too(primary, standby):
-    primary.sql("CREATE DATABASE released")
-    primary.sql("CREATE EXTENSION fence VERSION '0.1.0'", "released")
-    space = Space(primary.connect(dbname="released"))
-    space.register("host")
-    standby.catch_up()
-    standby.promote()
-    lost = space.register("host")[1].shards[0]
-    space.connection = primary.connect(dbname="released", port=standby.port)
-    assert space.register("host")[1].shards[0] > lost + 1
-
-
 def test_switchover_that_is_accepted_mints_nothing(primary, standby):
     space = Space(primary.connect())
     lease, before = space.register()

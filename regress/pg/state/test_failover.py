@@ -14,6 +14,7 @@ from pg.leases import Space, boot_ms
 from pg.lives import past_guards
 from pg.locks import Lock, make_table, outcome
 from pgserver import Server
+from release import create_extension
 from replica import ColdCopy, Replica
 from scene import owner, wait_until
 from sql_edition import SqlServer
@@ -63,13 +64,15 @@ def commit_what_is_replicated(primary, past):
         past.executor, _ = past.renewed.register()
     primary.sql("CREATE DATABASE data")
     data = SimpleNamespace(sql=lambda text: primary.sql(text, "data"))
-    data.sql("CREATE EXTENSION fence VERSION '0.1.0'")
+    data.sql(create_extension(primary, "0.1.0") + "; ALTER EXTENSION fence UPDATE")
     data.sql("SELECT fence.membership_install(2, '%s')" % json.dumps(["elsewhere"]))
     make_table(data)
     with session(primary, database="data") as db:
         Lock(db, "of 0.1.0").accept(1, T1)
         Log(db, "of 0.1.0").claim(1)
-        db.execute("ALTER EXTENSION fence UPDATE")
+        # That release stored the holder's hash without the term of the acceptance.
+        db.execute(past_guards("token_floor", "UPDATE fence_internal.token_floor"
+                                              " SET holder = substr(holder, 1, 16)"))
         Lock(db, "of 0.1.0").write(1, T1, "still valid")
         assert Log(db, "of 0.1.0").append(1, 1) == 1
         Lock(db, "row").accept(1, T1)

@@ -11,6 +11,7 @@ from pg.failovers import (HOUR, TERM_AHEAD, YEAR_US, acquire, lease, left_ms, le
 from pg.leases import boot_ms
 from pg.lives import past_guards
 from pgserver import Server
+from release import create_extension
 from replica import Replica
 from scene import Background, wait_until
 from sql_edition import INSTALLER, SqlServer, released_script
@@ -34,7 +35,7 @@ def live_through(server, database, ahead):
         server.psql(INSTALLER, "-f", released_script("0.5.0"), database=database)
     else:
         server.sql(f"CREATE DATABASE {database}")
-        server.sql("CREATE EXTENSION fence VERSION '0.5.0'", database)
+        server.sql(create_extension(server, "0.5.0"), database)
     with session(server, database=database) as db:
         db.execute("SELECT fence.fence_declare_restore()")
         db.execute("SELECT fence.fence_lineage_accept()")

@@ -122,10 +122,13 @@ def test_an_incomplete_subscriber_is_not_adopted(pair, publication, options, cau
 
 def test_a_subscriber_of_an_older_publisher_is_adopted_without_a_history(pair):
     old, new = pair
-    old.sql("DROP EXTENSION fence CASCADE; CREATE EXTENSION fence VERSION '0.3.0'")
-    new.sql(traffic.SECTIONS)
+    migrate(old, new)
     old.sql("SELECT fence.fence_acquire('n', 'k', 3600000)")
-    subscribe(old, new)
+    # A publisher of 0.3.0 has no table for the history.
+    old.sql("CREATE PUBLICATION older FOR TABLE " + old.sql(
+        "SELECT string_agg(format('%I.%I', schemaname, tablename), ', ') FROM pg_publication_tables"
+        " WHERE tablename <> 'history'"))
+    subscribe(old, new, "older")
     catch_up(old, new)
     new.sql("SELECT fence.fence_adopt()")
     new.sql(claim_sql("k", 2))

@@ -1,16 +1,13 @@
 """Claims of more keys than the lock table holds, which keep them by their uncommitted records."""
-import contextlib
 import itertools
 import json
-import os
-import re
+import shutil
 import threading
 from pathlib import Path
 
 import pytest
 from copies import outcome
-from pg.many_keys import KEYS, MANY, ManyKeys, commit
-from pgserver import Server
+from pg.many_keys import KEYS, MANY, commit
 from scene import Background, owner, wait_until
 
 LARGE = 1000  # the small server locks some 600 keys
@@ -162,31 +159,12 @@ def test_one_stale_key_undoes_all(many):
     assert epochs(many) == {3: 1}
 
 
-@pytest.fixture(name="vacuumed")
-def scene_beside_a_slow_autovacuum():
-    with Server(conf={"max_connections": 20, "max_prepared_transactions": 0,
-                      "max_locks_per_transaction": 64, "autovacuum_naptime": 1}) as server:
-        server.sql("CREATE TABLE slow WITH (autovacuum_vacuum_cost_delay = 100,"
-                   " autovacuum_vacuum_cost_limit = 1) AS SELECT generate_series(1, 100000)")
-        with contextlib.closing(ManyKeys(server)) as scene:
-            wait_until(lambda: scene.ask("SELECT count(*) FROM pg_stat_activity"
-                                         " WHERE query ~ '^autovacuum: .*slow$'"))
-            yield scene
-
-
-def test_beside_a_session_of_an_older_library_each_key_is_locked(vacuumed):
-    """The autovacuum worker is older too, but makes no call."""
-    older, claim = vacuumed.connect(), claim_sql(vacuumed, 1)
-    vacuumed.ask("SELECT fence.fence_version()")
-    maps = Path(f"/proc/{vacuumed.observer.info.backend_pid}/maps").read_text()
-    os.utime(re.search(r"/\S+/fence\.so", maps)[0])
-    with vacuumed.observer.transaction(force_rollback=True):
-        assert outcome(vacuumed.observer, claim) == "ZF011"
-    older.close()
-    wait_until(lambda: vacuumed.ask("SELECT count(*) FROM pg_stat_activity"
-                                    " WHERE backend_type = 'client backend'") == 1)
-    with vacuumed.observer.transaction():
-        assert len(vacuumed.ask(claim)) == LARGE
+def test_a_reinstall_of_the_library_beside_an_idle_session_does_not_limit_a_claim(many):
+    many.connect()
+    library = many.server.own["pkglibdir"] / "fence.so"
+    Path(shutil.copy(library, library.with_suffix(".new"))).replace(library)
+    assert len(many.ask(claim_sql(many, 1, 30_000), by=many.connect())) == 30_000
+    assert epochs(many) == {1: 30_000}
 
 
 def test_no_commit_of_a_superseded_owner_lands_behind_the_end_that_the_claim_returned(many):

@@ -161,12 +161,11 @@ def test_another_namespace_for_a_role_writes_no_catalog(admin):
 
 
 @pytest.mark.parametrize("mark", ["SAFE", "RESTRICTED"])
-@pytest.mark.parametrize("version", ["", "VERSION '0.2.0'"], ids=["new", "not_upgraded"])
-def test_every_view_and_read_works_in_a_function_of_a_parallel_plan(server, version, mark):
+def test_every_view_and_read_works_in_a_function_of_a_parallel_plan(server, mark):
     server.sql("DROP DATABASE IF EXISTS parallel")
     server.sql("CREATE DATABASE parallel")
     with server.connect(dbname="parallel", options="-c search_path=public,fence") as db:
-        db.execute(f"CREATE EXTENSION fence {version}; SET fence.recall_grace = 60000")
+        db.execute("CREATE EXTENSION fence; SET fence.recall_grace = 60000")
         db.execute("SELECT fence_acquire('n', 'k', 600000)")
         db.execute("SELECT delegation_grant('n', 'k', %s, 60000, 0)", [owner(1)])
         db.execute("SELECT delegation_recall('n', 'k')")

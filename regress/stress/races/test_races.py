@@ -4,7 +4,6 @@ import itertools
 import os
 
 import pytest
-import released_build
 import variant
 from stress.races import backend
 from stress.races.calls import CALLS, STATES
@@ -58,16 +57,6 @@ def test_every_pair(start, target, state):
     if races:
         pytest.fail("\n\n".join(races), pytrace=False)
     assert search.counts["schedules"]
-
-
-@LONG
-def test_it_finds_the_race_that_fence_release_had(start, tmp_path):
-    released_build.skip_without_history("39e2ddcb^")
-    with open(tmp_path / "fence.sql", "wb") as script:
-        released_build.git("show", "39e2ddcb^:fence.sql", stdout=script).check_returncode()
-    search = start("sql", "leased", tmp_path)
-    with pytest.raises(Race, match="(?s)got: +[^\n]*'A': 'ZF003'.*FENCE_RACE='release depose 2 "):
-        search.run("release", "depose")
 
 
 @LONG
