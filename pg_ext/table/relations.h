@@ -30,12 +30,12 @@ struct Relations {
   OwnTable executor;     // (space, executor)
   OwnTable home;
   OwnTable incarnation;
-  OwnTable life;                  // as a standby does not have it
-  OwnTable delegation;            // (scope, key); likewise; second: (holder, recalled_ms)
-  OwnTable external_scope;        // (scope)
-  OwnTable token_floor;           // (scope, key)
-  OwnTable request;               // (mark, incarnation, counter)
-  OwnTable lease;                 // (namespace, key)
+  OwnTable life;            // as a standby does not have it
+  OwnTable delegation;      // (scope, key); likewise; second: (holder, recalled_ms)
+  OwnTable external_scope;  // (scope)
+  OwnTable token_floor;     // (scope, key)
+  OwnTable request;         // (mark, incarnation, counter)
+  OwnTable lease;           // (namespace, key)
   OwnTable policy;
   OwnTable term;
   OwnTable handover;              // (namespace, key)

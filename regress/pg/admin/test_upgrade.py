@@ -109,11 +109,12 @@ def contents(server):
         return catalog(server, "fence"), release.answers(db, map("TABLE {}".format, names.split()))
 
 
-def assert_refused(db, statement):
-    with pytest.raises(psycopg.Error) as raised:
+def is_refused(db, statement):
+    try:
         db.execute(statement)
-    said = raised.value.diag
-    assert (said.sqlstate, said.message_hint) == ("ZF012", f"run {UPDATE}"), statement
+    except psycopg.Error as error:
+        return (error.sqlstate, error.diag.message_hint) == ("ZF012", f"run {UPDATE}")
+    return False
 
 
 def assert_same_answers(db, version):
@@ -158,7 +159,7 @@ def test_the_fixture_has_a_row_in_every_table(shared):
 def test_the_cluster_opens_whole_and_its_owners_go_on(old, version, updated):
     with connect(old) as db:
         if version in REFUSED:
-            assert_refused(db, "TABLE oplog_status")
+            assert is_refused(db, "TABLE oplog_status")
         else:
             assert_whole(db, version)
         if updated:
@@ -191,12 +192,12 @@ def test_an_old_format_is_refused_with_the_remedy_and_nothing_changes(shared, ve
                            " AND viewname <> ALL (%s)", [WITHOUT_FORMAT]).fetchall()
         assert len(views) > 10
         calls = [f"SELECT {call}" for call in CALLS + LEASE_CALLS * (version != "0.1.0")]
-        for statement in *(view for view, in views), *calls, *WRITES:
-            assert_refused(db, statement)
+        statements = *(view for view, in views), *calls, *WRITES
+        assert [one for one in statements if not is_refused(db, one)] == []
         with db.transaction(force_rollback=True):
-            assert_refused(db, f"SELECT fence_assert('orders', 'o-1', 7, '{A}')")
+            assert is_refused(db, f"SELECT fence_assert('orders', 'o-1', 7, '{A}')")
         found = outcome(db, "SELECT fence_capabilities()")
-        assert (found["format"], found["fencing"]) == (REFUSED.index(version) + 1, False)
+        assert (int(found["format"]), found["fencing"]) == (REFUSED.index(version) + 1, False)
         assert "must be upgraded" in found["reason"]
     assert contents(shared) == before
 
@@ -300,7 +301,7 @@ def test_pg_upgrade_to_another_major_keeps_all_and_needs_adoption(version, updat
         by_pg_upgrade(old, new)
         with connect(new) as db:
             if not served:
-                assert_refused(db, "SELECT fence_adopt()")
+                assert is_refused(db, "SELECT fence_adopt()")
                 new.sql(UPDATE)
             assert_same_answers(db, release.archived(version))
             claim = f"SELECT oplog_metadata_upsert('orders', 'o-1', 8, '{B}')"
