@@ -17,8 +17,8 @@ OF_TABLES = "SELECT * FROM fence_doctor() WHERE severity = 'error' AND object ~ 
 EVERY_RELEASE = pytest.mark.parametrize("version", release.VERSIONS, indirect=True)
 REFUSED = [version for version in release.VERSIONS if version not in release.SERVED]
 EVERY_OLD_FORMAT = pytest.mark.parametrize("version", REFUSED, indirect=True)
-# These show counters, or the table of grants, without asking the library about the schema.
-WITHOUT_FORMAT = ["fence_grants", "fence_refusals", "fence_stat"]
+# These show the grants, the server's locks and the refusal log, none of which depends on a format.
+WITHOUT_FORMAT = ["fence_grants", "fence_holders", "fence_refusals", "fence_stat"]
 CALLS = [f"oplog_metadata_upsert('orders', 'o-1', 8, '{B}')",
          f"fenced_append('orders', 'o-1', 7, '{A}', 13, 'new')",
          f"fenced_put('orders', 'o-1', 7, '{A}', 'name', 'new')",
@@ -190,7 +190,7 @@ def test_an_old_format_is_refused_with_the_remedy_and_nothing_changes(shared, ve
     with connect(shared) as db:
         views = db.execute("SELECT 'TABLE ' || viewname FROM pg_views WHERE schemaname = 'fence'"
                            " AND viewname <> ALL (%s)", [WITHOUT_FORMAT]).fetchall()
-        assert len(views) > 10
+        assert len(views) > 8
         calls = [f"SELECT {call}" for call in CALLS + LEASE_CALLS * (version != "0.1.0")]
         statements = *(view for view, in views), *calls, *WRITES
         assert [one for one in statements if not is_refused(db, one)] == []
