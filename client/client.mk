@@ -8,7 +8,7 @@ CLIENT_LIBS := -lpq -lsqlite3 -ljansson -pthread
 CLIENT_INCLUDES = -Iclient/include -isystem $(shell pkg-config --variable=includedir libpq)
 # --exists would also ask for libcurl, which libpq 19 needs only in a static link.
 HAVE_CLIENT_LIBS = $(shell pkg-config --modversion $(CLIENT_PACKAGES) >/dev/null 2>&1 && echo yes)
-# Not derived from VERSION: programs that were linked with 0.1.0 ask for this name.
+# Not derived from VERSION: programs that were linked with the last release ask for this name.
 SONAME := libfence_client.so.0.1
 # With the extension for SQLite in it, so that a program needs no second file.
 CLIENT_OBJ := $(CLIENT_FOLDERS:%/=$(BUILD)/obj/folder/%.o) $(CORE_OBJ) $(STATIC_OBJ)

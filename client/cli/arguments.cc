@@ -9,6 +9,7 @@
 #include "client/cli/address.h"
 #include "client/cli/text.h"
 #include "client/cli/times.h"
+#include "client/src/opening.h"
 #include "core/base/number.h"
 
 namespace fence::cli {
@@ -75,20 +76,6 @@ std::vector<std::string> options_like(const std::string& word, const Command* co
   return names;
 }
 
-// These were released before the options that would make them ambiguous.
-void add_released_abbreviations(std::vector<option>* options) {
-  const auto add = [&](char letter, std::initializer_list<const char*> abbreviations) {
-    for (const char* abbreviation : abbreviations) {
-      options->push_back({abbreviation, required_argument, nullptr, letter});
-    }
-  };
-  add('t', {"t", "ti", "tim", "time"});
-  add('H', {"ma", "max", "max-"});
-  add('a', {"si", "sin"});
-  add('S', {"s"});
-  options->push_back({"j", no_argument, nullptr, 'j'});
-}
-
 }  // namespace
 
 int64_t parse_number(const std::string& name, const std::string& text, int64_t least,
@@ -115,7 +102,6 @@ void Arguments::parse(int count, char** words) {
     options.push_back(
         {flag.name, takes_value ? required_argument : no_argument, nullptr, flag.letter});
   }
-  add_released_abbreviations(&options);
   options.emplace_back();
   char** const dashes = std::find(words, words + count, std::string_view("--"));
   const size_t literal = std::max<ptrdiff_t>(words + count - dashes - 1, 0);
@@ -253,6 +239,11 @@ Options Arguments::with_timeout(Options options, Duration wait) const {
 Database Arguments::open(Options options, Duration wait) const {
   options = with_timeout(std::move(options), wait);
   return Database::open(url(), Fencing::unfenced, options);
+}
+
+Database Arguments::open_any_release(Options options) const {
+  options = with_timeout(std::move(options), {});
+  return open_unchecked(url(), options);
 }
 
 Database Arguments::open_to_run() const {

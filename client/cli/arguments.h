@@ -47,6 +47,8 @@ class Arguments {
   Database open(Options options = {}, Duration wait = {}) const;
   // The same, and a standby will do.
   Database open_to_read(Options options = {}) const;
+  // Like open(), but it accepts a Fence that is too old, and does not connect yet.
+  Database open_any_release(Options options = {}) const;
   // With fencing. It does not connect yet, so that --wait covers the first connection.
   Database open_to_run() const;
 

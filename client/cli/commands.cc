@@ -90,12 +90,12 @@ const std::vector<Command> commands = {
      "Use it only when the original database is permanently out of service, and confirm that with "
      "--yes. Otherwise each key would have an owner in both databases. Afterwards, each key must "
      "be claimed at a higher epoch. PostgreSQL only."},
-    {"install", "", "e", install, "install Fence in a database",
+    {"install", "", "e", install, "install or upgrade Fence in a database",
      "On PostgreSQL, runs CREATE EXTENSION, which requires a superuser and the extension's files "
-     "on the server. With --edition sql, installs the SQL edition instead, which requires only "
-     "the CREATE privilege on the database. On SQLite, creates the "
-     "file if needed, sets WAL mode, and installs or upgrades Fence's tables. It is safe to run "
-     "again."},
+     "on the server, and updates an extension that is older than 0.4.0. With --edition sql, or if "
+     "the database has the SQL edition, installs or upgrades that edition instead, which requires "
+     "only the CREATE privilege on the database. On SQLite, creates the file if needed, sets WAL "
+     "mode, and installs or upgrades Fence's tables. It is safe to run again."},
     {"demo", "", "", demo, "show how a paused owner's write is refused",
      "Runs two processes on a temporary SQLite file and pauses one with SIGSTOP. With --url, uses "
      "the namespace fence-demo in that database instead. FENCE_URL and DATABASE_URL are ignored."},
@@ -133,7 +133,7 @@ const std::vector<Flag> flags = {
     {"older-than", 'o', "TIME", "the least age of a key to remove, such as 1d (required)"},
     {"jobs", 'J', "", "also remove jobs with ticks, which can then run again"},
     {"yes", 'y', "", "confirm that the original database is out of service"},
-    {"edition", 'e', "NAME", "extension, or sql for managed PostgreSQL (default: extension)"},
+    {"edition", 'e', "NAME", "extension, or sql for managed PostgreSQL (default: as installed)"},
     {"help", 'h', "", "show help for a command"},
     {"version", 'V', "", "print the version"},
 };

@@ -119,7 +119,7 @@ Report fleet_sections(const Database& database, const Arguments& arguments) {
   Section members{"members", {{"namespace", "members", "shards", "label"}, {}}};
   const Values operands(arguments.operands().begin(), arguments.operands().end());
   const auto limit = static_cast<size_t>(arguments.number("limit", INT64_MAX));
-  if (operands.size() < 2 && has_campaigns(database)) {
+  if (operands.size() < 2) {
     for (const auto& [ns, sizes] : recorded_sizes(database, operands)) {
       if (fleets.result.rows.size() > limit) {
         break;

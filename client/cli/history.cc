@@ -260,7 +260,6 @@ Exit history(const Arguments& arguments) {
   }
   const std::optional<int64_t> period = period_ms(arguments);
   const Views views(arguments, 50);
-  require_view(views.database(), "fence_history", "history", "0.4.0");
   const std::optional<int64_t> start = start_ms(arguments, views.database(), period);
   if (arguments.has("timeline")) {
     Timeline timeline;

@@ -1,6 +1,7 @@
 // The commands that look once.
 #include "client/cli/progress.h"
 #include "client/cli/views.h"
+#include "client/src/opening.h"
 
 namespace fence::cli {
 
@@ -114,16 +115,16 @@ Exit verify(const Arguments& arguments) {
 }
 
 Exit doctor(const Arguments& arguments) {
-  const Database database = arguments.open_to_read();
-  std::string sql = "SELECT * FROM " + database.qualified("fence_doctor()");
-  if (database.engine() == Engine::postgresql) {
-    // The function of 0.1.0 cannot report that it is out of date.
-    sql +=
-        " UNION ALL SELECT 'warning', 'extension fence',"
-        " 'is at version 0.1.0 but the library is newer; some fixes require the update',"
-        " 'ALTER EXTENSION fence UPDATE' FROM pg_catalog.pg_extension"
-        " WHERE extname = 'fence' AND extversion = '0.1.0' AND extversion <> fence.fence_version()";
+  Options options;
+  options.any_host = true;
+  const Database database = arguments.open_any_release(options);
+  // An old schema's own function would be refused, or would miss that it is old.
+  if (database.engine() == Engine::postgresql && is_too_old(database)) {
+    const Result finding{{"severity", "object", "problem", "repair"},
+                         {{"error", "fence", too_old, "-- run `fence install`"}}};
+    return show_findings({"findings", finding, Section::Form::records}, arguments);
   }
+  const std::string sql = "SELECT * FROM " + database.qualified("fence_doctor()");
   return show_findings(findings_of("examining", database, sql), arguments);
 }
 

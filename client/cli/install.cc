@@ -2,7 +2,6 @@
 #include "client/cli/views.h"
 #include "client/src/edition.h"
 #include "client/src/failure.h"
-#include "client/src/url.h"
 
 namespace fence::cli {
 
@@ -12,10 +11,9 @@ constexpr const char* edition_script =
 #include "fence.sql.inc"
     ;
 
-Database install_extension(const Arguments& arguments, Engine engine) {
+Database install_extension(const Arguments& arguments, bool has_sql_edition) {
   // Options::install accepts either edition.
-  if (engine == Engine::postgresql &&
-      read_primary(arguments.open(), find_edition).value().text() == "sql") {
+  if (has_sql_edition) {
     local_error(Code::configuration,
                 "cannot install the extension, because this database has the SQL edition; hint: "
                 "pass --edition sql to keep it, or move its data to the extension as the manual "
@@ -27,12 +25,11 @@ Database install_extension(const Arguments& arguments, Engine engine) {
   return arguments.open(options);
 }
 
-Database install_sql_edition(const Arguments& arguments, Engine engine) {
-  if (engine == Engine::sqlite) {
+Database install_sql_edition(const Database& database) {
+  if (database.engine() == Engine::sqlite) {
     throw ProgrammingError(
         "the SQL edition is only for PostgreSQL; hint: omit --edition for a SQLite file");
   }
-  Database database = arguments.open();
   database.query(edition_script);
   return database;
 }
@@ -40,9 +37,14 @@ Database install_sql_edition(const Arguments& arguments, Engine engine) {
 }  // namespace
 
 Exit install(const Arguments& arguments) {
-  const std::string edition = arguments.choice("edition", "extension", "sql");
-  const auto how = edition == "sql" ? install_sql_edition : install_extension;
-  return show({describe(how(arguments, locate(arguments.url()).engine))}, arguments);
+  const bool asks_for_sql = arguments.choice("edition", "extension", "sql") == "sql";
+  const Database found = arguments.open_any_release();
+  const bool has_sql_edition = found.engine() == Engine::postgresql &&
+                               read_primary(found, find_edition).value().text() == "sql";
+  const Database database = (arguments.has("edition") ? asks_for_sql : has_sql_edition)
+                                ? install_sql_edition(found)
+                                : install_extension(arguments, has_sql_edition);
+  return show({describe(database)}, arguments);
 }
 
 }  // namespace fence::cli

@@ -34,21 +34,16 @@ Section read_jobs(const Views& views) {
   const bool sqlite = database.engine() == Engine::sqlite;
   const std::string value = sqlite ? "CAST(coalesce(substr(value, 1, 21), '') AS TEXT)"
                                    : "pg_catalog.encode(pg_catalog.substr(value, 1, 21), 'escape')";
-  std::string parts = "SELECT namespace, key, name, epoch, " + value +
-                      " AS word, CAST(NULL AS text) AS since FROM " +
-                      database.qualified("fenced_values") +
-                      " WHERE name IN ('fence.finished', 'fence.tick', 'fence.attempted',"
-                      " 'fence.skipped') UNION ALL SELECT namespace, key, 'key', epoch, NULL, NULL"
-                      " FROM " +
-                      database.qualified("oplog_status");
-  if (has_campaigns(database)) {
-    parts += " UNION ALL SELECT namespace, key, 'owner', epoch, label, " +
-             (sqlite ? "since" : in_utc("since")) + " FROM " +
-             database.qualified("fence_candidates") + " WHERE position = 0";
-  } else if (has_view(database, "fence_leases")) {
-    parts += " UNION ALL SELECT namespace, key, 'owner', epoch, NULL, NULL FROM " +
-             database.qualified("fence_leases");
-  }
+  const std::string parts =
+      "SELECT namespace, key, name, epoch, " + value +
+      " AS word, CAST(NULL AS text) AS since FROM " + database.qualified("fenced_values") +
+      " WHERE name IN ('fence.finished', 'fence.tick', 'fence.attempted',"
+      " 'fence.skipped') UNION ALL SELECT namespace, key, 'key', epoch, NULL, NULL"
+      " FROM " +
+      database.qualified("oplog_status") +
+      " UNION ALL SELECT namespace, key, 'owner', epoch, label, " +
+      (sqlite ? "since" : in_utc("since")) + " FROM " + database.qualified("fence_candidates") +
+      " WHERE position = 0";
   const auto of = [](const std::string& name, const char* column, const char* as) {
     return ", max(CASE name WHEN '" + name + "' THEN " + column + " END) AS " + as;
   };

@@ -37,8 +37,10 @@ std::string hint_for(const std::string& state) {
       "make the file and its directory writable; in WAL mode, SQLite needs this even to read";
   static const std::map<std::string, std::string> hints = {
       {"3F000", how_to_install},
-      {"42501", "run verify, doctor, sweep and adopt as an administrator"},
-      {"42883", "if the extension is out of date, run ALTER EXTENSION fence UPDATE"},
+      {"42501", "run install, verify, doctor, sweep and adopt as an administrator"},
+      {"42883",
+       "if Fence is out of date, run ALTER EXTENSION fence UPDATE, or `fence install` on the SQL "
+       "edition"},
       {"5", "run `fence holders` to find the process that holds the write lock"},
       {"8", unwritable},
       {"1544", unwritable},

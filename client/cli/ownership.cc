@@ -74,7 +74,6 @@ Exit depose(const Arguments& arguments) {
   const Values what = {operands[0], operands[1],
                        operands.size() > 2 ? parse_number("EPOCH", operands[2]) : Value()};
   const Database database = arguments.open();
-  require_view(database, "fence_candidates", "depose", "0.3.0");
   const std::string sql = "SELECT " + database.qualified("fence_depose($1, $2, $3)");
   const Value deposed =
       with_progress("deposing", {}, [&] { return database.query(sql, what); }).value();

@@ -2,7 +2,7 @@
 #include <thread>
 
 #include "client/cli/progress.h"
-#include "client/cli/views.h"
+#include "client/cli/report.h"
 #include "client/src/access.h"
 
 namespace fence::cli {
@@ -12,14 +12,7 @@ namespace {
 // Not Database::query, because only a call overrides a default isolation level that is too high.
 Json sweep_batch(const Database& database, const Values& values) {
   Pool& pool = *Access::pool(database);
-  try {
-    return Json::parse(pool.run(pool.call("fence_sweep", values), Effect::commits).value().text());
-  } catch (const Error& error) {
-    if (error.detail().state == "42883") {  // undefined_function
-      ask_for_upgrade(database, "sweep", "0.6.0");
-    }
-    throw;
-  }
+  return Json::parse(pool.run(pool.call("fence_sweep", values), Effect::commits).value().text());
 }
 
 // Returns how many keys it has removed.

@@ -78,32 +78,6 @@ bool is_known_empty(const std::function<Result()>& read) {
   }
 }
 
-bool has_view(const Database& database, const std::string& name) {
-  const char* find = database.engine() == Engine::postgresql
-                         ? "SELECT pg_catalog.to_regclass($1)"
-                         : "SELECT name FROM sqlite_schema WHERE name = $1";
-  return !read_primary(database, find, {database.qualified(name)}).value().is_null();
-}
-
-void ask_for_upgrade(const Database& database, const std::string& command,
-                     const std::string& release) {
-  const bool sql_edition = capabilities(database)["edition"].text() == "sql";
-  const char* upgrade = database.engine() == Engine::sqlite ? "`fence install`"
-                        : sql_edition                       ? "`fence install --edition sql`"
-                                                            : "ALTER EXTENSION fence UPDATE";
-  throw ProgrammingError(command + " needs the schema of Fence " + release +
-                         " or later; hint: run " + upgrade);
-}
-
-void require_view(const Database& database, const std::string& name, const std::string& command,
-                  const std::string& release) {
-  if (!has_view(database, name)) {
-    ask_for_upgrade(database, command, release);
-  }
-}
-
-bool has_campaigns(const Database& database) { return has_view(database, "fence_candidates"); }
-
 Json capabilities(const Database& database) {
   const bool sqlite = database.engine() == Engine::sqlite;
   Json able;
@@ -215,8 +189,7 @@ Section Views::ownerless_counts() const {
 
 // Not joined in SQL, for the reason given at leases().
 Section Views::with_shards(Section section) const {
-  if (is_sql_edition() || section.result.rows.empty() ||
-      !has_view(database_, "shard_assignments")) {
+  if (is_sql_edition() || section.result.rows.empty()) {
     return section;
   }
   std::map<std::string, std::string> spaces;
@@ -263,17 +236,12 @@ Section Views::owners() const {
 // Grouped and not joined: no planner can estimate the rows of these views, and a nested loop over
 // both would be quadratic.
 Section Views::leases() const {
-  if (!has_view(database_, "fence_leases")) {
-    return {"leases", {}};
-  }
-  std::string parts =
+  const std::string parts =
       "SELECT namespace, key, epoch, writer, remaining_ms, waiters,"
       " CAST(NULL AS bigint) AS held_ms, CAST(NULL AS text) AS label FROM " +
-      database_.qualified("fence_leases");
-  if (has_campaigns(database_)) {
-    parts += " UNION ALL SELECT namespace, key, epoch, NULL, NULL, NULL, " + ms_since(database_) +
-             ", label FROM " + database_.qualified("fence_candidates") + " WHERE position = 0";
-  }
+      database_.qualified("fence_leases") +
+      " UNION ALL SELECT namespace, key, epoch, NULL, NULL, NULL, " + ms_since(database_) +
+      ", label FROM " + database_.qualified("fence_candidates") + " WHERE position = 0";
   return select("leases",
                 "namespace, key, epoch, max(writer) AS writer, max(remaining_ms) AS remaining_ms, "
                 "max(waiters) AS waiters, max(held_ms) AS held_ms, max(label) AS label",
@@ -282,9 +250,6 @@ Section Views::leases() const {
 }
 
 Section Views::campaigns(const std::string& order) const {
-  if (!has_campaigns(database_)) {
-    return {"campaigns", {}};
-  }
   return select("campaigns",
                 "namespace, key, position, " + ms_since(database_) + " AS waiting_ms, label",
                 "fence_candidates", {"namespace", "key"}, "AND position > 0 ORDER BY " + order);

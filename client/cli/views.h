@@ -17,15 +17,6 @@ bool is_known_empty(const std::function<Result()>& read);
 // fence_capabilities(). ProgrammingError where Fence is not installed.
 Json capabilities(const Database& database);
 Section describe(const Database& database);
-bool has_view(const Database& database, const std::string& name);
-// Throws the ProgrammingError that names the upgrade to the release which a command needs.
-[[noreturn]] void ask_for_upgrade(const Database& database, const std::string& command,
-                                  const std::string& release);
-// The same, where the schema is older than the view's release.
-void require_view(const Database& database, const std::string& name, const std::string& command,
-                  const std::string& release);
-// Whether the schema has labels, campaigns and fence_depose, which came with 0.3.0.
-bool has_campaigns(const Database& database);
 
 // A time of PostgreSQL in ISO 8601 and UTC. A SET would not last behind a pooler.
 std::string in_utc(const std::string& column);
@@ -61,9 +52,8 @@ class Views {
   // Adds the columns shard and address to a section of keys, if any of them is in a shard space.
   Section with_shards(Section section) const;
   Section owners() const;
-  // Empty if the database's schema is older than leases.
   Section leases() const;
-  // Those that wait. Empty if the database's schema is older than campaigns.
+  // Those that wait.
   Section campaigns(const std::string& order) const;
   Section holders() const;
   Section executors() const;

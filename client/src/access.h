@@ -12,6 +12,7 @@ inline namespace client {
 
 struct Access {
   static std::shared_ptr<Pool> pool(const Database& database) { return usable(database.pool_); }
+  static Database database(std::shared_ptr<Pool> pool) { return Database(std::move(pool)); }
   static std::shared_ptr<LogState> state(const Log& log) { return usable(log.state_); }
   static std::shared_ptr<SessionState> state(const Session& session) {
     return usable(session.state_);

@@ -1,9 +1,11 @@
 #include "fence/database.h"
 
+#include "client/src/access.h"
 #include "client/src/edition.h"
 #include "client/src/failure.h"
 #include "client/src/grant.h"
 #include "client/src/json.h"
+#include "client/src/opening.h"
 #include "client/src/pool.h"
 
 namespace fence {
@@ -11,12 +13,35 @@ inline namespace client {
 
 namespace {
 
-void install(Pool* pool) {
-  if (pool->engine == Engine::sqlite) {
-    pool->insist({"PRAGMA journal_mode = WAL", {}}, Effect::commits);
-    pool->insist(pool->call("fence_install", {}), Effect::commits);
-    return;
+// The format does not tell on PostgreSQL, where the SQL edition has had the same one since 0.3.0.
+std::string lacks_calls() {
+  return std::string("(") + find_edition +
+         ") IS NOT NULL AND NOT EXISTS (SELECT FROM pg_catalog.pg_proc"
+         " WHERE proname = 'fence_once' AND pronamespace = pg_catalog.to_regnamespace('fence'))";
+}
+
+Value ask(Pool* pool, const std::string& sql, const Terms& terms) {
+  return pool->run_all({pool->on_primary({sql, {}})}, Effect::none, terms)[0].value();
+}
+
+// It calls no function of Fence, so it needs no privilege, and lets a damaged file be examined.
+bool has_old_fence(Pool* pool, const Terms& terms) {
+  const auto holds = [&](const std::string& sql) { return ask(pool, sql, terms).integer() != 0; };
+  if (pool->engine == Engine::postgresql) {
+    return holds("SELECT " + lacks_calls());
   }
+  return holds(
+             "SELECT count(*) FROM pragma_table_info('fence_control_v1') WHERE name = 'format'") &&
+         holds("SELECT count(*) FROM fence_control_v1 WHERE format < 7");
+}
+
+void refuse_if_old(bool is_old) {
+  if (is_old) {
+    local_error(Code::configuration, too_old).raise();
+  }
+}
+
+void create_extension(Pool* pool) {
   try {
     pool->run({"CREATE EXTENSION IF NOT EXISTS fence", {}}, Effect::commits);
   } catch (const Error& error) {
@@ -39,6 +64,19 @@ void install(Pool* pool) {
   }
 }
 
+void install(Pool* pool) {
+  if (pool->engine == Engine::sqlite) {
+    pool->insist({"PRAGMA journal_mode = WAL", {}}, Effect::commits);
+    pool->insist(pool->call("fence_install", {}), Effect::commits);
+    return;
+  }
+  create_extension(pool);
+  // An extension that is served stays as it is, because only its owner may update it.
+  if (has_old_fence(pool, {}) && ask(pool, find_edition, {}).text() == "extension") {
+    pool->run({"ALTER EXTENSION fence UPDATE", {}}, Effect::commits);
+  }
+}
+
 void require_ability(Pool* pool, const Terms& terms) {
   std::string reason;
   try {
@@ -46,8 +84,11 @@ void require_ability(Pool* pool, const Terms& terms) {
     asking.sql += pool->engine == Engine::sqlite
                       ? ", 0"
                       : ", (SELECT count(*) FROM pg_catalog.pg_class WHERE relname = 'distributed'"
-                        " AND relnamespace = pg_catalog.to_regnamespace('fence_internal'))";
+                        " AND relnamespace = pg_catalog.to_regnamespace('fence_internal')), " +
+                            lacks_calls();
     const Values row = pool->run_all({pool->on_primary(asking)}, Effect::none, terms)[0].rows.at(0);
+    refuse_if_old(pool->engine == Engine::sqlite ? has_old_fence(pool, terms)
+                                                 : row.at(2).integer() != 0);
     pool->is_distributed = row.at(1).integer() > 0;
     const Json able = Json::parse(row[0].text());
     if (able["fencing"].is_true()) {
@@ -65,6 +106,7 @@ void require_ability(Pool* pool, const Terms& terms) {
     if (error.detail().state == "3F000") {
       reason = std::string("Fence is not installed; hint: ") + how_to_install;
     } else if (error.detail().state == "42501") {
+      refuse_if_old(has_old_fence(pool, terms));  // A grant would be refused, or be of no use.
       const Value role = pool->run_all({{find_role, {}}}, Effect::none, terms)[0].value();
       reason = "permission denied for this role; hint: " + how_to_grant(role, {});
     } else {
@@ -81,11 +123,21 @@ void prepare_database(Pool* pool, const Terms& terms) {
   if (pool->fencing == Fencing::required) {
     require_ability(pool, terms);
   } else {
-    pool->run_all({pool->on_primary({"SELECT 1", {}})}, Effect::none, terms);
+    refuse_if_old(has_old_fence(pool, terms));
   }
 }
 
 }  // namespace
+
+Database open_unchecked(const std::string& url, Options options) {
+  const Pool::Opening nothing = [](Pool* /*pool*/, const Terms& /*terms*/) {};
+  return Access::database(
+      make_local<Pool>(locate(url), Fencing::unfenced, std::move(options), nothing));
+}
+
+bool is_too_old(const Database& database) {
+  return has_old_fence(Access::pool(database).get(), {});
+}
 
 Database Database::open(const std::string& url, Fencing fencing, Options options) {
   Database database = open_lazily(url, fencing, std::move(options));

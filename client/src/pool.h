@@ -50,9 +50,7 @@ class Pool : public ProcessLocal {
   const std::string writer = random_uuid();
   OpenLogs logs;
   ReleaseQueue release_queue;
-  std::atomic<bool> lacks_campaigns = false;  // the database has turned out to be of 0.2.0
-  std::atomic<bool> has_job_calls = false;    // it has turned out to be of 0.4.0 or later
-  std::atomic<bool> is_distributed = false;   // Citus forwards only plain calls.
+  std::atomic<bool> is_distributed = false;  // Citus forwards only plain calls.
 
   // Runs the opening, unless that has succeeded. Every statement does so first.
   void open(const Terms& terms);

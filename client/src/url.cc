@@ -57,8 +57,8 @@ void apply_parameters(const std::string& query, Place* place) {
   }
 }
 
-// The length of the leading part that exists as it is written. Release 0.1.0 took ? and % for
-// ordinary characters, and a second file would give each key a second owner.
+// The length of the leading part that exists as it is written. An existing file can have ? or %
+// in its name, and a second file would give each key a second owner.
 size_t literal_length(const std::string& path) {
   std::error_code ignored;
   if (fs::exists(path, ignored)) {

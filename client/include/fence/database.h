@@ -27,8 +27,9 @@ enum class Trace { sending, answered };
 
 struct Options {
   // Put Fence into the database where it is missing: CREATE EXTENSION (for superusers); on SQLite
-  // the file is made, set to WAL, and fence_install() is called, which upgrades an older format.
-  // `fence install --edition sql` installs the SQL edition, which this option leaves in place.
+  // the file is made, set to WAL, and fence_install() is called. An extension or a file that is
+  // older than 0.4.0 is upgraded. `fence install --edition sql` installs or upgrades the SQL
+  // edition, which this option leaves as it is.
   bool install = false;
   // For one round trip, lock waits included: 1 ms to 24 h. Keep it above fence.commit_wait.
   Duration timeout{30000};
@@ -68,8 +69,8 @@ class Database {
  public:
   // url: `sqlite:PATH`, or `postgresql://…` as libpq reads it: several hosts, parameters, and the
   // PG… variables for what is left out. Draws a new writer.
-  // ConnectionError; ProgrammingError where fencing is required and the storage cannot fence: the
-  // message says what to change.
+  // ConnectionError; ProgrammingError if the database's Fence is older than 0.4.0, or if fencing
+  // is required and the storage cannot fence. The message says what to change.
   static Database open(const std::string& url, Fencing fencing, Options options = {});
   // The same, but only the URL and the options are checked now. The first statement connects,
   // installs and checks, and throws what open() would; after a failure the next one does. So a

@@ -61,9 +61,9 @@ class Cancelled : public Contended {
 
 // The state of a wait for a key, which AcquireOptions::on_wait gets.
 struct Waiting {
-  // The owner's label. Empty if it has none, or if the database has Fence 0.2.0.
+  // The owner's label. Empty if it has none.
   std::string label;
-  // This caller's place in the line, from 1. It is 0 if the database has Fence 0.2.0.
+  // This caller's place in the line, from 1.
   int64_t position = 0;
   // What is left of the owner's lease.
   Duration remaining{};
@@ -100,7 +100,7 @@ struct Schedule {
   std::optional<int64_t> tick;
   // Skips the job if a successful run began less than this long before the call, or began after the
   // call: 1 ms or more, by the database's clock. If a run fails at 03:00 and its retry at 05:00
-  // succeeds, the interval starts at 03:00 (at 05:00 if the database's Fence is older than 0.4).
+  // succeeds, the interval starts at 03:00.
   // The start is stored as the key's value `fence.started`, in Unix milliseconds.
   std::optional<Duration> min_interval;
 };

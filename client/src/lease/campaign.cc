@@ -4,7 +4,6 @@
 #include <map>
 
 #include "client/src/attempts.h"
-#include "client/src/lease/older_jobs.h"
 #include "client/src/warnings.h"
 
 namespace fence {
@@ -90,7 +89,7 @@ std::optional<Owner> Campaign::acquire_if_due(const OnOvertaken& on_overtaken) {
 void Campaign::require_no_self_deadlock() const {
   const SessionState* holder =
       end_ == Instant::max() ? acquired.holder(*pool_, ns_, key_) : nullptr;
-  // Programs written for 0.2.0 may hand an Owner to another thread and wait for the key again.
+  // Owner::acquire lets a thread hand its Owner to another one, and wait for the key again.
   if (holder != nullptr && !(holder->for_one_key && session_->for_one_key)) {
     throw ProgrammingError("this thread already owns the key " + name_of(ns_, key_) +
                            "; hint: use that owner, release it first, or limit the wait");
@@ -211,9 +210,7 @@ std::optional<Owner> Campaign::poll(std::shared_ptr<void> turn) {
     if (const std::string tick = answer["tick"].text(); schedule_.tick && !tick.empty()) {
       done_tick_ = Value(tick).integer();
     }
-    if (!lacks_job_calls_) {
-      place().undo.reset();  // fence_once has resigned
-    }
+    place().undo.reset();  // fence_once has resigned
     waiter_.share(std::nullopt);
     resign();
     return std::nullopt;
@@ -233,7 +230,7 @@ std::optional<Owner> Campaign::poll(std::shared_ptr<void> turn) {
   const auto owner =
       make_owner(answer["epoch"].number().value(), answer["last"].number().value_or(-1), true);
   if (!answer["run"].is_null()) {
-    owner->run = {answer["run"].text(), lacks_job_calls_};
+    owner->run = answer["run"].text();
   }
   // After a slow answer, little or nothing may be left of the lease.
   if (now() < sent + renewal_interval(session_->options.lease)) {
@@ -246,13 +243,6 @@ std::optional<Owner> Campaign::poll(std::shared_ptr<void> turn) {
 }
 
 Json Campaign::ask_once() {
-  const Send send = [this](const std::vector<Statement>& statements, Effect effect) {
-    return std::vector{run(statements.at(0), effect)};
-  };
-  lacks_job_calls_ = lacks_job_calls_ || !has_job_calls(pool_, send);
-  if (lacks_job_calls_) {
-    return older_once(*pool_, ns_, key_, schedule_, began_, send, [this] { return ask(); });
-  }
   const Value interval = schedule_.min_interval ? schedule_.min_interval->count() : Value();
   return enter_line("fence_once", {ns_, key_, place().writer, schedule_.tick, interval,
                                    session_->options.lease.count(), session_->options.label,
@@ -260,25 +250,8 @@ Json Campaign::ask_once() {
 }
 
 Json Campaign::ask() {
-  const int64_t lease = session_->options.lease.count();
-  if (!pool_->lacks_campaigns) {
-    try {
-      return enter_line("fence_campaign",
-                        {ns_, key_, place().writer, lease, session_->options.label});
-    } catch (const Error& error) {
-      if (!found_missing(pool_, error, "fence_campaign")) {
-        throw;
-      }
-    }
-  }
-  Json answer = Json::parse(
-      run(pool_->call("try_fence_acquire", {ns_, key_, lease}), Effect::commits).value().text());
-  if (answer["owned"].is_true()) {
-    place().writer = answer["writer"].text();
-    place().undo =
-        pool_->call("fence_release", {ns_, key_, answer["epoch"].number(), place().writer});
-  }
-  return answer;
+  return enter_line("fence_campaign", {ns_, key_, place().writer, session_->options.lease.count(),
+                                       session_->options.label});
 }
 
 // Sends a call that may give the writer a place in the line, or the key.
@@ -377,10 +350,7 @@ bool Campaign::confirm(OwnerState* owner) {
 }
 
 Owner Campaign::hand_out(const std::shared_ptr<OwnerState>& owner) {
-  if (is_cancelled()) {
-    resign();  // on Fence 0.2.0, the next waiter could not inherit a win
-    require_uncancelled();
-  }
+  require_uncancelled();
   PlaceInLine next;
   acquired.add(owner);
   owner->log->note_progress();

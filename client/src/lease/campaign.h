@@ -68,7 +68,6 @@ class Campaign {
   Waiting waiting_;
   bool failover_ = false;  // is why the last poll lost
 
-  bool lacks_job_calls_ = false;
   bool skipped_ = false;
   std::optional<int64_t> done_tick_;  // the highest, as the poll that skipped has found it
 };

@@ -1,7 +1,6 @@
 // A scheduled job: its skip, or its run from when its key is won until it is marked as done.
 #include "client/src/attempts.h"
 #include "client/src/lease/campaign.h"
-#include "client/src/lease/older_jobs.h"
 #include "client/src/lease/session_state.h"
 
 namespace fence {
@@ -9,22 +8,16 @@ inline namespace client {
 
 namespace {
 
-bool send_finish(const OwnerState& owner, const std::optional<std::string>& steps,
-                 const Send& send) {
-  const Run& run = owner.run.value();
-  if (run.lacks_calls) {
-    return older_finish(*owner.log, run.text, steps, send);
-  }
-  const Statement finish = owner.log->call("fence_finish", {run.text, steps});
-  return send({finish}, Effect::commits).at(0).value().integer() != 0;
+Statement finish_call(const OwnerState& owner, const std::optional<std::string>& steps) {
+  return owner.log->call("fence_finish", {owner.run.value(), steps});
 }
 
 // In autocommit, so that Citus routes it and a pause of this process holds no lock.
 bool finish_alone(const OwnerState& owner, const std::optional<std::string>& steps) {
   try {
-    return send_finish(owner, steps, [&](const std::vector<Statement>& statements, Effect effect) {
-      return owner.session->channel->run_all(statements, effect, nullptr);
-    });
+    const std::vector<Result> results =
+        owner.session->channel->run_all({finish_call(owner, steps)}, Effect::commits, nullptr);
+    return results.at(0).value().integer() != 0;
   } catch (const Refused& refusal) {
     owner.log->set_latch(refusal);
     owner.log->require_open();
@@ -113,9 +106,7 @@ void Campaign::report_skip(const OnOvertaken& on_overtaken, bool is_held) const 
 void run_job(Owner* handle, const std::function<void(Owner&)>& job) {
   const std::shared_ptr<OwnerState> owner = Campaign::state_of(*handle);
   LogState* log = owner->log.get();
-  log->count_steps([log, older = owner->run.value().lacks_calls](const std::string& steps) {
-    return older ? older_step(*log) : log->call("fence_step", {steps});
-  });
+  log->count_steps();
   job(*handle);
   const std::optional<std::string> steps = log->steps();
   if (!steps) {
@@ -138,15 +129,8 @@ void run_job(Owner* handle, const std::function<void(Owner&)>& job) {
 void Owner::finish(Transaction& transaction) const {
   const auto owner = usable(state_);
   begin_finish(owner.get());
-  send_finish(*owner, std::nullopt,
-              [&](const std::vector<Statement>& statements, Effect /*effect*/) {
-                std::vector<Result> results;
-                results.reserve(statements.size());
-                for (const Statement& statement : statements) {
-                  results.push_back(transaction.query(statement.sql, statement.values));
-                }
-                return results;
-              });
+  const Statement statement = finish_call(*owner, std::nullopt);
+  transaction.query(statement.sql, statement.values);
 }
 
 void Owner::finish() const {

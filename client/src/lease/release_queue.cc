@@ -34,14 +34,11 @@ Campaign::~Campaign() {
 void Campaign::resign() {
   if (const std::optional<Statement> undo = std::exchange(place(), {}).undo) {
     const Duration lasts = std::max(session_->options.lease, Duration(place_lasts_ms));
-    const auto report = [this](const std::exception& failure) {
-      // fence_once also serves a SQLite file of 0.2.0, which has no line to leave.
-      const auto* error = dynamic_cast<const Error*>(&failure);
-      if (error == nullptr || !found_missing(pool_, *error, "fence_resign")) {
-        session_->report(failure);
-      }
-    };
-    run_reported([&] { session_->send_releases({{*undo, now() + lasts}}); }, report);
+    run_reported(
+        [&] {
+          session_->send_releases({{*undo, now() + lasts}});
+        },
+        session_->options.on_error);
   }
 }
 

@@ -110,25 +110,16 @@ bool SessionState::renew_in_batches(Owners due) {
 }
 
 bool SessionState::renew(const Owners& due) {
-  std::vector<std::string> codes(due.size(), "ZF012");  // which means: renew it singly
   const Instant sent = now();
-  if (!pool->lacks_campaigns) {
-    Json list(json_array());
-    for (const auto& owner : due) {
-      list.push(describe(*owner->log).set("writer", Json::string(owner->log->writer)));
-    }
-    try {
-      const Value failed =
-          send_renewal(pool->call("fence_renew_many", {list.dump(), options.lease.count()}));
-      codes.assign(due.size(), "");
-      for (const Json& failure : Json::parse(failed.text()).elements()) {
-        codes.at(failure["index"].number().value()) = failure["code"].text();
-      }
-    } catch (const ProgrammingError& error) {
-      if (!found_missing(pool.get(), error, "fence_renew_many")) {
-        throw;
-      }
-    }
+  Json list(json_array());
+  for (const auto& owner : due) {
+    list.push(describe(*owner->log).set("writer", Json::string(owner->log->writer)));
+  }
+  const Value failed =
+      send_renewal(pool->call("fence_renew_many", {list.dump(), options.lease.count()}));
+  std::vector<std::string> codes(due.size());
+  for (const Json& failure : Json::parse(failed.text()).elements()) {
+    codes.at(failure["index"].number().value()) = failure["code"].text();
   }
   std::vector<size_t> others;
   for (size_t i = 0; i < due.size(); ++i) {
@@ -137,7 +128,7 @@ bool SessionState::renew(const Owners& due) {
   bool settled = true;
   for (const size_t i : others) {
     const Error error = error_of(codes[i], *due[i]->log);
-    if (error.code() == Code::configuration) {
+    if (error.code() == Code::configuration) {  // The key is on another node of Citus.
       settled = renew_singly(due[i].get()) && settled;
     } else if (error.kind() == ErrorKind::refused) {
       due[i]->log->set_latch(others.size() == 1 ? explained(error, *due[i]) : error);

@@ -2,7 +2,6 @@
 #include "client/src/lease/session_state.h"
 
 #include <climits>
-#include <cstring>
 
 #include "client/src/access.h"
 #include "client/src/json.h"
@@ -23,17 +22,6 @@ std::string host_and_pid() {
 }
 
 }  // namespace
-
-bool found_missing(Pool* pool, const Error& error, const char* function) {
-  const auto says = [&](const char* text) { return std::strstr(error.what(), text) != nullptr; };
-  const bool old_file = error.code() == Code::configuration && says("does not support campaigns");
-  const bool missing =
-      old_file || (says(function) && (error.detail().state == "42883" || says("no such function")));
-  if (missing) {
-    pool->lacks_campaigns = true;
-  }
-  return missing;
-}
 
 std::shared_ptr<SessionState> SessionState::open(const Database& database, SessionOptions options,
                                                  std::optional<Duration> max_stall,

@@ -12,9 +12,6 @@
 namespace fence {
 inline namespace client {
 
-// Whether the database lacks this function, as one of 0.2.0 does. If so, the pool remembers it.
-bool found_missing(Pool* pool, const Error& error, const char* function);
-
 class SessionState : public ProcessLocal {
  public:
   // for_one_key: it belongs to one Owner, and ends with that owner's release.

@@ -9,12 +9,6 @@
 namespace fence {
 inline namespace client {
 
-// A run of a scheduled job.
-struct Run {
-  std::string text;  // as fence_once gave it
-  bool lacks_calls;  // the database was older than 0.4.0; an upgrade during the run changes nothing
-};
-
 // The log's latch is the one record of a loss, so a refused write, a refused renewal and a lapse
 // end the ownership in the same way.
 class OwnerState : public ProcessLocal {
@@ -25,7 +19,8 @@ class OwnerState : public ProcessLocal {
   const std::shared_ptr<SessionState> session;
   const std::shared_ptr<LogState> log;
   const std::function<void(const Error&)> on_lost;
-  std::optional<Run> run;  // set before the handle is given out
+  // The run of a scheduled job, as fence_once gave it. It is set before the handle is given out.
+  std::optional<std::string> run;
   std::atomic<bool> finish_called = false;
   std::atomic<bool> released = false;
 

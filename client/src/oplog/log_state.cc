@@ -249,9 +249,9 @@ std::vector<Entry> LogState::read(int64_t from_idx, std::optional<size_t> max) {
   return entries;
 }
 
-void LogState::count_steps(std::function<Statement(const std::string&)> step) {
+void LogState::count_steps() {
   const Turn turn = take_turn();
-  step_ = std::move(step);
+  counts_steps_ = true;
 }
 
 std::optional<std::string> LogState::steps() {
@@ -267,7 +267,7 @@ void LogState::transact(const Work& work) {
   const Turn turn = take_turn();
   transacting_ = true;
   const std::shared_ptr<void> done(nullptr, [this](void* /*none*/) { transacting_ = false; });
-  if (step_ && steps_.find(failed_step) == std::string::npos) {
+  if (counts_steps_ && steps_.find(failed_step) == std::string::npos) {
     steps_.append(" ").append(failed_step);
   }
   if (in_doubt_) {
@@ -281,12 +281,13 @@ void LogState::transact(const Work& work) {
   Terms terms =
       channel_ ? Terms{channel_->timeout, [this] { return latch().has_value(); }} : Terms{};
   terms.breaker = breaker_.get();
-  if (step_) {
+  Statement assertion = counts_steps_ ? call("fence_step", {steps_}) : call("fence_assert");
+  if (counts_steps_) {
     terms.on_asserted = [this](const Value& steps) { steps_ = steps.text(); };
   }
   try {
     pool->transact(
-        is_fenced() ? std::optional(step_ ? step_(steps_) : call("fence_assert")) : std::nullopt,
+        is_fenced() ? std::optional(std::move(assertion)) : std::nullopt,
         [&](Transaction& transaction) {
           note_progress();
           work(transaction);

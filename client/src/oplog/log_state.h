@@ -52,8 +52,8 @@ class LogState : public ProcessLocal {
   // that was set before has come: that is final.
   bool set_lapse(Instant time, const char* reason);
 
-  // From now on, transact() asserts by step(the steps so far), whose answer replaces them.
-  void count_steps(std::function<Statement(const std::string&)> step);
+  // From now on, transact() asserts by fence_step, whose answer replaces the steps so far.
+  void count_steps();
   // None while a transaction is open.
   std::optional<std::string> steps();
 
@@ -111,7 +111,7 @@ class LogState : public ProcessLocal {
   bool evicted_ = false;  // no frozen transaction is left that could hold rows
   std::vector<Entry> buffer_;
   size_t buffered_bytes_ = 0;
-  std::function<Statement(const std::string&)> step_;
+  bool counts_steps_ = false;
   std::string steps_;
 
   // Written with the turn, read by anybody.
