@@ -37,6 +37,12 @@ TEST(Url, ThatCannotBeIsRejectedAndNotRepeated) {
                ConnectionError);
 }
 
+TEST(Errors, LostAnswerPassesButIsNotTransient) {
+  EXPECT_TRUE(UnknownOutcome("no answer").passing());
+  EXPECT_FALSE(UnknownOutcome("no answer").transient());
+  EXPECT_FALSE(Refused("lost").passing());
+}
+
 TEST_P(Databases, RequiredFailsAtOpenAndNamesWhatToChange) {
   const std::string bare = make_empty();
   EXPECT_PRED_FORMAT2(testing::IsSubstring, "fence install",

@@ -18,55 +18,50 @@ struct Jobs : Scene {
   static void succeed(Owner& /*owner*/) {}
   static void fail(Transaction& /*transaction*/) { throw Busy("failed"); }
 
-  void expect_done_only_after_a_commit(const Session& session) {
-    const auto roll_finish_back = [](Owner& owner) {
-      OUTCOME(owner.transact([&](Transaction& transaction) {
-        owner.finish(transaction);
-        fail(transaction);
-      }));
-      owner.transact(nothing);
-    };
-    const auto roll_back = [](Owner& owner) {
-      owner.transact(nothing);
-      OUTCOME(owner.log().transact(fail));
-    };
-    EXPECT_EQ(OUTCOME(session.once("n", "k", -5, roll_finish_back)), "programming");
-    EXPECT_EQ(OUTCOME(session.once("n", "k", -5, roll_back)), "programming");
-    EXPECT_EQ(OUTCOME(session.once("n", "k", -5, [](Owner& owner) { owner.log().close(); })),
-              "refused");
-    EXPECT_TRUE(session.once("n", "k", -5, [](Owner& owner) { owner.transact(nothing); }));
-    EXPECT_FALSE(session.once("n", "k", -5, succeed));
-    EXPECT_TRUE(session.once("n", "k", 2, [](Owner& owner) {
-      owner.finish();
-      owner.release();
-    }));
-    EXPECT_EQ(session.acquire("n", "k").log().get("fence.tick"), "2");
-  }
-
-  void expect_no_repetition_of_a_run_that_outlasts_the_interval(const std::string& at) {
-    const Session session = open(Database::open(at, Fencing::required));
-    std::optional<Owner> run;
-    AcquireOptions options;
-    options.on_wait = [&](const Waiting& /*waiting*/) {
-      let_pass(1s);
-      run.value().finish();
-      run.reset();
-    };
-    const Session waiter = open(watched({}, at));
-    // The run begins after the waiter's call, however slow the machine is.
-    when(Trace::sending, "fence_", [&] { run = session.acquire_if_due("n", "k", every(1h)); });
-    options.wait = 1min;
-    EXPECT_FALSE(waiter.acquire_if_due("n", "k", every(1s), options));
-  }
-
   Events logged;
 };
 ON_BOTH(Jobs);
 
-TEST_P(Jobs, TickIsDoneOnlyIfTheJobSucceeds) { expect_done_only_after_a_commit(open(admin)); }
+TEST_P(Jobs, TickIsDoneOnlyIfTheJobSucceeds) {
+  const Session session = open(admin);
+  const auto roll_finish_back = [](Owner& owner) {
+    OUTCOME(owner.transact([&](Transaction& transaction) {
+      owner.finish(transaction);
+      fail(transaction);
+    }));
+    owner.transact(nothing);
+  };
+  const auto roll_back = [](Owner& owner) {
+    owner.transact(nothing);
+    OUTCOME(owner.log().transact(fail));
+  };
+  EXPECT_EQ(OUTCOME(session.once("n", "k", -5, roll_finish_back)), "programming");
+  EXPECT_EQ(OUTCOME(session.once("n", "k", -5, roll_back)), "programming");
+  EXPECT_EQ(OUTCOME(session.once("n", "k", -5, [](Owner& owner) { owner.log().close(); })),
+            "refused");
+  EXPECT_TRUE(session.once("n", "k", -5, [](Owner& owner) { owner.transact(nothing); }));
+  EXPECT_FALSE(session.once("n", "k", -5, succeed));
+  EXPECT_TRUE(session.once("n", "k", 2, [](Owner& owner) {
+    owner.finish();
+    owner.release();
+  }));
+  EXPECT_EQ(session.acquire("n", "k").log().get("fence.tick"), "2");
+}
 
 TEST_P(Jobs, WaiterDoesNotRepeatARunThatOutlastsTheInterval) {
-  expect_no_repetition_of_a_run_that_outlasts_the_interval(url);
+  const Session session = open(other());
+  std::optional<Owner> run;
+  AcquireOptions options;
+  options.on_wait = [&](const Waiting& /*waiting*/) {
+    let_pass(1s);
+    run.value().finish();
+    run.reset();
+  };
+  const Session waiter = open(watched());
+  // The run begins after the waiter's call, however slow the machine is.
+  when(Trace::sending, "fence_", [&] { run = session.acquire_if_due("n", "k", every(1h)); });
+  options.wait = 1min;
+  EXPECT_FALSE(waiter.acquire_if_due("n", "k", every(1s), options));
 }
 
 TEST_P(Jobs, OvertakenTickIsLoggedUnlessThereIsACallback) {
@@ -76,6 +71,8 @@ TEST_P(Jobs, OvertakenTickIsLoggedUnlessThereIsACallback) {
   EXPECT_FALSE(session.once("n", "k", -2, succeed));
   int64_t told = 0;
   EXPECT_FALSE(session.once("n", "k", {-3, 1h}, succeed, {}, [&](int64_t tick) { told = tick; }));
+  EXPECT_EQ(std::exchange(told, 0), -1);
+  EXPECT_FALSE(session.acquire_if_due("n", "k", {-4, {}}, {}, [&](int64_t tick) { told = tick; }));
   EXPECT_EQ(told, -1);
   EXPECT_EQ(logged.all(), Texts{R"(skipped tick -2 of the key "k" of namespace "n", )"
                                 "because the later tick -1 is done"});
@@ -89,6 +86,11 @@ TEST_P(Jobs, SkipIsLoggedIfTheCallerItselfHoldsTheKey) {
   options.wait = 0ms;
   EXPECT_FALSE(session.once("n", "k", 1, succeed, options));
   EXPECT_EQ(logged.count("because it is done; the caller itself holds the key"), 1);
+}
+
+TEST(Tick, IsWholeUnixSecondsRoundedDown) {
+  EXPECT_EQ(tick_of(std::chrono::system_clock::time_point(2900ms)), 2);
+  EXPECT_EQ(tick_of(std::chrono::system_clock::time_point(-100ms)), -1);
 }
 
 TEST_P(Jobs, BadArgumentsAreRejected) {
@@ -128,41 +130,6 @@ TEST_P(CutOffJobs, FailedBeginCountsAsAFailedTransaction) {
     EXPECT_EQ(OUTCOME(owner.transact(nothing)), "connection");
   };
   EXPECT_EQ(OUTCOME(session.once("n", "k", 1, job)), "programming");
-}
-
-struct OlderJobs : Jobs {
-  std::string make_older() {
-    std::string at = make_empty();
-    Database::open(at, Fencing::unfenced).query("CREATE EXTENSION fence VERSION '0.3.0'");
-    return at;
-  }
-  const std::string older_url = make_older();
-  const Database older = Database::open(older_url, Fencing::required);
-};
-ON(OlderJobs, Engine::postgresql);
-
-TEST_P(OlderJobs, TickIsDoneOnlyIfTheJobSucceeds) { expect_done_only_after_a_commit(open(older)); }
-
-TEST_P(OlderJobs, WaiterDoesNotRepeatARunThatOutlastsTheInterval) {
-  expect_no_repetition_of_a_run_that_outlasts_the_interval(older_url);
-}
-
-TEST_P(OlderJobs, TickIsLookedAtAfterAcquiring) {
-  when(Trace::sending, "fence_campaign", [&] { open(older).once("n", "k", 2, succeed); });
-  EXPECT_FALSE(open(watched({}, older_url)).once("n", "k", 1, succeed));
-  EXPECT_EQ(logged.count("the later tick 2 is done"), 1);
-  EXPECT_EQ(ask("SELECT count(*) FROM @fence_candidates", &older), "0");
-}
-
-TEST_P(OlderJobs, UpgradeSparesTheRunAndServesTheNext) {
-  const Session session = open(watched({}, older_url));
-  EXPECT_TRUE(session.once("n", "k", {1, 1h}, [&](Owner& owner) {
-    owner.transact(nothing);
-    older.query("ALTER EXTENSION fence UPDATE");
-    owner.transact(nothing);
-  }));
-  EXPECT_FALSE(session.once("n", "k", {2, 1h}, succeed));
-  EXPECT_EQ(sent.count("fence_once("), 1);
 }
 
 }  // namespace

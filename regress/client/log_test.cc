@@ -53,6 +53,10 @@ TEST_P(Logs, ReplayHoldsFewLargeEntries) {
   log.replay(visit);
   EXPECT_EQ(pages, (Texts{"1", "1001", "1006", "1010"}));
   EXPECT_EQ(last, 1011);
+  std::string replayed;
+  replay_log(
+      admin, "n", "k", [&](const Entry& entry) { replayed += entry.payload; }, 1010);
+  EXPECT_EQ(replayed, "xbuffered");
 }
 
 TEST_P(Logs, Values) {

@@ -43,6 +43,18 @@ TEST_P(Owners, WritesAndReleasesAtTheEndOfItsScope) {
   EXPECT_EQ(lost.all(), Texts{});
 }
 
+TEST_P(Owners, WaitThatRunsOutNamesTheOwner) {
+  const Owner owner = Owner::acquire(admin, "n", "k");
+  try {
+    Owner::acquire(admin, "n", "k", {}, 10ms);
+    ADD_FAILURE();
+  } catch (const Contended& error) {
+    EXPECT_EQ(error.detail().key, "k");
+    EXPECT_EQ(error.detail().stored_epoch, 1);
+    EXPECT_EQ(error.detail().stored_writer, ask("SELECT writer FROM @fence_leases"));
+  }
+}
+
 TEST_P(Owners, AssignmentReleasesTheEarlierKey) {
   Owner owner = Owner::acquire(admin, "n", "k");
   owner = Owner::acquire(admin, "n", std::string(1024, 'k'));

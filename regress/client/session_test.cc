@@ -70,6 +70,38 @@ TEST_P(Sessions, KeyThatIsWonAfterTheCancellationIsGivenUp) {
   EXPECT_EQ(candidates(), "0");
 }
 
+TEST_P(Sessions, KeyThatIsWonAfterTheCancellationGoesToTheNextWaiter) {
+  const Session session = open(watched());
+  AcquireOptions options;
+  options.cancellation.emplace();
+  std::future<std::string> next;
+  AcquireOptions behind;
+  std::atomic<bool> waits = false;
+  behind.wait = 1min;
+  behind.on_wait = [&](const Waiting& /*waiting*/) { waits = true; };
+  Owner held = Owner::acquire(admin, "n", "k");
+  options.wait = 1min;
+  options.on_wait = [&](const Waiting& /*waiting*/) {
+    next = meanwhile([&] { session.acquire("n", "k", behind).log().append("a"); });
+    AWAIT(waits);
+    held.release();
+    when(Trace::answered, "fence_campaign", [&] { options.cancellation->cancel(); });
+  };
+  EXPECT_THROW(session.acquire("n", "k", options), Cancelled);
+  EXPECT_EQ(next.get(), "ok");
+  EXPECT_EQ(candidates(), "0");
+}
+
+TEST_P(Sessions, MoveKeepsItsKeysAndAssignmentReleasesTheEarlierOnes) {
+  Session first = open(admin);
+  const Owner owner = first.acquire("n", "k");
+  Session second(std::move(first));
+  EXPECT_EQ(OUTCOME(owner.log().append("a")), "ok");
+  second = open(admin);
+  EXPECT_EQ(OUTCOME(owner.log().append("b")), "refused");
+  EXPECT_TRUE(second.try_acquire("n", "k"));
+}
+
 TEST_P(Sessions, LongWaitIsLoggedOnce) {
   const Session first = open(admin, 1h, "first");
   const Owner held = first.acquire("n", "k");

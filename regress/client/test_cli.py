@@ -3,7 +3,6 @@ import json
 import os
 import re
 import shlex
-import shutil
 import subprocess
 from datetime import datetime
 from pathlib import Path
@@ -109,20 +108,6 @@ def test_only_a_role_that_may_not_look_is_told_so(owned, engine, url, request):
         owned.rows(f"REVOKE SELECT ON fence.oplog_status FROM {role}")
         assert "no such key" not in fence(f"depose own typo {as_role}", status=1)
         assert fence(f"holders own typo {as_role}") == "holders: none\n"
-
-
-def test_status_and_top_on_the_schema_of_0_1_0(owned, engine, tmp_path, monkeypatch):
-    if engine == "sqlite":
-        old = shutil.copy(variant.TOP / "regress/sqlite/fixtures/0.1.0.db", tmp_path)
-        monkeypatch.setenv("FENCE_URL", f"sqlite:{old}")
-    else:
-        owned.rows("DROP EXTENSION fence CASCADE")
-        owned.rows("CREATE EXTENSION fence VERSION '0.1.0'")
-    assert answer("status")["leases"] == answer("top --count 1")["leases"] == []
-    assert answer("status")["campaigns"] == []
-    assert "campaigns: none\n\nkeys:" in fence("status")
-    assert "hint: " in fence("run n k -- true", status=2)
-    assert "0.3.0 or later; hint: run " in fence("depose n k", status=2)
 
 
 def test_names_are_aligned_and_do_not_steer_the_terminal(owned):
@@ -398,7 +383,7 @@ def test_modes_of_a_file_and_names_that_exist(tmp_path, monkeypatch):
     fence("install -d sqlite:x%20?/a")
     fence("status -d sqlite:x%20?/a?mode=ro")
     fence("claim n k 1 -d sqlite:x%20?/a?mode=ro", status=2)
-    os.rename("x%20?/a", "a?mode=rwc")  # as release 0.1.0 named it
+    os.rename("x%20?/a", "a?mode=rwc")
     fence("claim n k 1 -d sqlite:a?mode=rwc")
     assert not os.path.exists("a")
 

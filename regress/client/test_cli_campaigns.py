@@ -1,18 +1,16 @@
 """Labels, waiting campaigns and `depose` in the command `fence`."""
 import contextlib
 import re
-import shutil
 from pathlib import Path
 
 import pytest
-import variant
 from client.command import answer, fence, on_terminal
 from databases import code_of, one, open_database
 from log_file import new_writer
 from pgserver import Server
 from places import AND_SQL_EDITION, NOT_ON_SQLITE, ON_POSTGRESQL, ON_SQLITE
 from replica import Replica
-from sql_edition import INSTALLER, SqlServer, released_script
+from sql_edition import SqlServer
 
 HOUR = 3_600_000
 STEERING = "\x1b\x07\x7f\x9b\u061c\u200e\u200f\u2028\u202e\u2066"
@@ -157,30 +155,6 @@ def test_depose_checks_its_operands(database):
     for epoch in "one", "''", "-- -1":
         assert "EPOCH must be an integer" in fence(f"depose n k {epoch}", status=2)
     assert one(database, "SELECT count(*) FROM fence_leases") == 1
-
-
-@AND_SQL_EDITION
-def test_on_the_schema_of_0_2_0(engine, request, tmp_path, monkeypatch):
-    if engine == "sqlite":
-        old = shutil.copy(variant.TOP / "regress/sqlite/fixtures/0.2.0.db", tmp_path)
-        url, upgrade = f"sqlite:{old}", "`fence install`"
-    else:
-        server = request.getfixturevalue("place_server")
-        server.sql(f"CREATE DATABASE old OWNER {INSTALLER if engine == 'sql' else 'postgres'}")
-        request.addfinalizer(lambda: server.sql("DROP DATABASE old WITH (FORCE)"))
-        if engine == "sql":
-            server.psql(INSTALLER, "-f", released_script("0.2.0"), database="old")
-            url, upgrade = server.url(user=INSTALLER, dbname="old"), "`fence install --edition sql`"
-        else:
-            server.sql("CREATE EXTENSION fence VERSION '0.2.0'", "old")
-            url, upgrade = server.url(dbname="old"), "ALTER EXTENSION fence UPDATE"
-        server.sql(f"SELECT fence.fence_acquire('n', 'k', {HOUR})", "old")
-    monkeypatch.setenv("FENCE_URL", url)
-
-    for shown in answer("status"), answer("top --count 1"):
-        assert set(columns(shown["leases"], "held_ms", "label")) == {(None, None)}
-        assert shown["campaigns"] == []
-    assert fence("depose n k", status=2).endswith(f"0.3.0 or later; hint: run {upgrade}\n")
 
 
 @pytest.mark.parametrize("kind", [Server, SqlServer])

@@ -30,7 +30,8 @@ def test_install_through_a_pooler_at_once_and_again(sql_server, empty, monkeypat
         fence("claim n k 7")
         before = sql_server.sql(FUNCTIONS, empty)
         assert answer("install --edition=sql")["database"] == installed
-        refusal = answer("install", status=2)
+        assert answer("install")["database"] == installed
+        refusal = answer("install --edition extension", status=2)
         assert refusal["state"] == "ZF012" and "has the SQL edition" in refusal["message"]
         assert sql_server.sql(FUNCTIONS, empty) == before
         assert fence("run n k -- printenv FENCE_EPOCH") == "8\n"

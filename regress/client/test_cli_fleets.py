@@ -99,15 +99,6 @@ def test_operands_and_limit(fleet, database):
     assert "fleets (more rows not shown):" in fence("status --limit 1")
 
 
-@NOT_ON_SQLITE
-@pytest.mark.parametrize("installed", ["0.3.0"])
-def test_on_a_server_of_0_3_0(fleet):
-    fleet.take("a", "member/2/0", 1)
-    assert shown() == [[("workers", 2, 1, 1, "0")], [("workers", 1, 1, "a")]]
-    fleet.release()
-    assert shown() == [[("workers", 2, 0, 0, "0-1")], []]
-
-
 @ON_SQLITE
 def test_the_text_fits_80_columns_and_a_label_stays_text(fleet):
     fleet.namespace, label = "n" * 255, "\x1b[2J\r\n\u202e" + "long" * 60

@@ -64,7 +64,6 @@ def test_tail_follows_a_log_that_is_deleted_and_written_again(database, url, sta
 
 
 @ON_POSTGRESQL
-@pytest.mark.parametrize("installed", [None, "0.1.0"])
 def test_tail_of_an_empty_log_warns_in_json_and_outlasts_a_cut(database, proxied, start):
     proxy, url = proxied
     proxy.ask("count oplog_read")

@@ -1,13 +1,11 @@
 """`fence history`. timeline_test.cc has the drawing itself."""
 import contextlib
 import re
-import shutil
 import sqlite3
 import time
 from datetime import datetime, timedelta, timezone
 
 import pytest
-import variant
 from client.command import LEASE, LOOP, answer, fence, started, status_of
 from client.fleet_keys import FleetKeys
 from log_file import new_writer
@@ -221,21 +219,6 @@ def test_since_takes_the_times_that_are_printed(keys, database, monkeypatch):
         assert drawn.startswith(f"{earlier:%FT{start}}Z to ") and "\na " in drawn
     assert "\na " in fence("history n --timeline --since 0001-01-01")
     assert "later than the database's time" in fence("history --since 9999-12-31", status=2)
-
-
-@NOT_ON_SQLITE
-@pytest.mark.parametrize("installed", ["0.3.0"])
-@pytest.mark.usefixtures("keys")
-def test_an_older_server_is_told_its_upgrade(engine):
-    upgrade = "`fence install --edition sql`" if engine == "sql" else "ALTER EXTENSION fence UPDATE"
-    assert fence("history", status=2).endswith(f"0.4.0 or later; hint: run {upgrade}\n")
-
-
-def test_an_older_file_is_told_its_upgrade(tmp_path):
-    file = shutil.copy(variant.TOP / "regress/sqlite/fixtures/0.3.0.db", tmp_path)
-    assert fence(f"history -d sqlite:{file}", status=2).endswith("hint: run `fence install`\n")
-    fence(f"install -d sqlite:{file}")
-    fence(f"history -d sqlite:{file}")
 
 
 def test_wrong_options():

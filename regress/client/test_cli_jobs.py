@@ -5,6 +5,7 @@ from datetime import datetime, timezone
 
 import manual
 import pytest
+import release
 import variant
 from client.command import answer, fence, fence_run
 from databases import decoded
@@ -82,8 +83,8 @@ keys """, fence("status cron --limit 1"))
 
 
 @NOT_ON_SQLITE
-@pytest.mark.parametrize("installed", ["0.4.0", "0.5.0"])
-def test_against_a_release(jobs):
+@pytest.mark.parametrize("installed", [release.LAST])
+def test_against_the_last_release(jobs):
     jobs.begin("fine", 1)(True)
     jobs.begin("broken", 1)(True)
     jobs.begin("broken", 2)(False)

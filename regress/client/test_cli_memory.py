@@ -29,12 +29,7 @@ def output_and_peak(url: str, words: str, size: int) -> tuple[bytes, int]:
 
 
 @pytest.mark.long(but="sqlite")
-@pytest.mark.parametrize("engine, schema", [("sqlite", None), ("postgresql", None),
-                                            ("postgresql", "0.1.0")])
-def test_tail_of_tiny_and_huge_entries(database: Any, url: str, schema: str | None) -> None:
-    if schema:
-        database.rows("DROP EXTENSION fence CASCADE")
-        database.rows(f"CREATE EXTENSION fence VERSION '{schema}'")
+def test_tail_of_tiny_and_huge_entries(database: Any, url: str) -> None:
     database.rows("SELECT oplog_metadata_upsert('n', 'k', 1, ?)", WRITER)
     payloads = [b"x"] * 1500 + [b"y" * 2**20] * 80
     database.rows("BEGIN")

@@ -1,9 +1,7 @@
 """Many old keys: what `fence status` shows beside them, and `fence sweep`."""
 import re
-import shutil
 
 import pytest
-import variant
 from client.command import answer, fence, fence_run
 from client.fleet_keys import FleetKeys
 from databases import code_of, one
@@ -46,9 +44,7 @@ def removed(line):
     return answer(f"sweep {line}")["sweep"]["removed"]
 
 
-@pytest.mark.parametrize("engine, installed", [
-    ("sqlite", None), ("postgresql", None), ("sql", None), ("postgresql", "0.5.0"),
-    ("sql", "0.5.0")], indirect=["engine"])
+@AND_SQL_EDITION
 def test_status_only_counts_the_keys_without_an_owner(database):
     release_orders(database, 3)
     FleetKeys(database).take("web-1", "member/1/0")
@@ -157,21 +153,6 @@ def test_a_role_sweeps_with_its_grants_at_any_default_isolation(database, place,
     assert removed(f"orders {flags}") == 1
 
 
-@NOT_ON_SQLITE
-@pytest.mark.parametrize("installed", ["0.5.0"])
-@pytest.mark.usefixtures("database")
-def test_sweep_tells_an_older_server_its_upgrade(engine):
-    upgrade = "`fence install --edition sql`" if engine == "sql" else "ALTER EXTENSION fence UPDATE"
-    assert fence("sweep n -o 1d", status=2).endswith(f"0.6.0 or later; hint: run {upgrade}\n")
-
-
-def test_sweep_tells_an_older_file_its_upgrade(tmp_path):
-    file = shutil.copy(variant.TOP / "regress/sqlite/fixtures/0.2.0.db", tmp_path)
-    assert "install" in fence(f"sweep n -o 1d -d sqlite:{file}", status=2)
-    fence(f"install -d sqlite:{file}")
-    assert removed(f"n -o 1d -d sqlite:{file}") == 0
-
-
 @ON_SQLITE
 def test_a_wrong_sweep_removes_nothing(database):
     release_orders(database, 1)
@@ -182,4 +163,4 @@ def test_a_wrong_sweep_removes_nothing(database):
             *((f"orders --older-than={age}", "must be a duration")
               for age in ("1", "", "-1d", "1M", "3661d"))):
         assert complaint in fence(f"sweep {line}", status=2)
-    assert fence("sweep orders -o 0s --j") == '{"sweep":{"removed":1}}\n', "--j stays --json"
+    assert fence("sweep orders -o 0s --json") == '{"sweep":{"removed":1}}\n'

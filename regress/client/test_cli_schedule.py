@@ -1,6 +1,5 @@
 """Scheduled jobs under `fence run`: what counts as done, and who skips."""
 import json
-import shutil
 import signal
 from pathlib import Path
 
@@ -11,7 +10,6 @@ from databases import one
 from log_file import new_writer
 from places import AND_SQL_EDITION, NOT_ON_SQLITE, ON_SQLITE
 from program import wait_until
-from sql_edition import INSTALLER, released_script
 
 SCHEDULES = pytest.mark.parametrize("schedule", ["--tick=7", "--min-interval=1h"])
 TICKS = json.loads((variant.TOP / "regress/conformance/vectors/ticks.json").read_bytes())
@@ -53,12 +51,6 @@ def test_a_skip_warns_if_an_outer_run_holds_the_key():
     inner = f"{FENCE} run n k --tick 7 --no-wait --skip-status 0 -- true"
     assert runs("--tick 7") and fence_run(f"run n other -- {inner}") == ""
     assert "the caller itself holds the key" in fence_run(f"run n k -- {inner}")
-
-
-@ON_SQLITE
-def test_released_abbreviations_stay_unambiguous():
-    assert runs("--t 9s --ti=9s --tim 9s --time 9s --s 0 --tic 1") and not runs("--tick 1")
-    assert "--sin must be a duration" in fence_run("history --si 1h --sin soon", status=2)
 
 
 @AND_SQL_EDITION
@@ -177,29 +169,3 @@ def test_success_is_recorded_although_connections_are_lost(run, proxied):
 def test_under_a_stricter_default_isolation(monkeypatch):
     monkeypatch.setenv("PGOPTIONS", r"-c default_transaction_isolation=repeatable\ read")
     assert [runs("--tick=7"), runs("--tick=7")] == [True, False]
-
-
-@AND_SQL_EDITION
-def test_against_0_2_0(run, engine, request, tmp_path, monkeypatch):
-    if engine == "sqlite":
-        url = f"sqlite:{shutil.copy(variant.TOP / 'regress/sqlite/fixtures/0.2.0.db', tmp_path)}"
-    else:
-        server = request.getfixturevalue("place_server")
-        owner = INSTALLER if engine == "sql" else "postgres"
-        server.sql(f"CREATE DATABASE old OWNER {owner}")
-        request.addfinalizer(lambda: server.sql("DROP DATABASE old WITH (FORCE)"))
-        if engine == "sql":
-            server.psql(owner, "-f", released_script("0.2.0"), database="old")
-        else:
-            server.sql("CREATE EXTENSION fence VERSION '0.2.0'", "old")
-        url = server.url(user=owner, dbname="old")
-    monkeypatch.setenv("FENCE_URL", url)
-
-    flags = "--tick=7", "--min-interval=1h", "--label=old", "--lease=4s"
-    hosts = [run("echo ran >> runs; sleep 4", *flags) for _ in range(3)]  # outlasts the lease
-
-    assert [status_of(host) for host in hosts] == [0, 0, 0]
-    assert Path("runs").read_text() == "ran\n"
-    assert "wait for itself" in fence_run(f"run n k -- {FENCE} run n k -- true", status=2)
-    busy = f"{FENCE} run n k --no-wait --tick 8 -- true"
-    assert fence_run(f"run n k -- {busy}", status=5).count("\n") == 1, "it has no line to leave"

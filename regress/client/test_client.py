@@ -1,16 +1,11 @@
 """The client library from outside: before a compiler, behind a pooler, through a failover."""
-import contextlib
 import re
-import shutil
-import sqlite3
 import subprocess
 
 import pytest
 import variant
-from commands import succeed
 from pgserver import Server
 from pooler import PORT, Pooler
-from release import VERSIONS
 from sql_edition import APP, SqlServer
 
 
@@ -37,46 +32,6 @@ def test_what_its_page_shows_compiles():
         "#include <fence/client.h>\nvoid charge(int64_t), post(std::string), stop_timers_of(std::vector<fence::Shard>);\n"
         "std::chrono::system_clock::time_point scheduled;\nfence::Cancellation stop;\nstd::string url;\n"
         f"void shown(int64_t epoch) {{ {''.join(shown)} }}")
-
-
-@pytest.fixture(name="release", scope="module", params=VERSIONS[1:])
-def each_release(request):
-    return request.param
-
-
-@pytest.fixture(name="old_program", scope="module",
-                params=["relinked", pytest.param("recompiled", marks=pytest.mark.long)])
-def program_written_for_a_release(release, request, tmp_path_factory):
-    """With the headers of that release, it stands for a binary that meets a newer library."""
-    folder, library = tmp_path_factory.mktemp("program"), variant.built("client")
-    succeed("tar", "-xf", f"regress/client/fixtures/{release}-headers.tar.xz", "-C", folder)
-    headers = folder if request.param == "relinked" else "client/include"
-    succeed("g++", "-std=c++17", "-Wall", "-Wextra", "-Werror", f"-I{headers}",
-            f"regress/client/programs/written_for_{release.replace('.', '_')}.cc",
-            f"-L{library}", f"-Wl,-rpath,{library}", "-lfence_client", "-pthread", "-o", folder / "program")
-    return folder / "program"
-
-
-def test_a_program_written_for_a_release_runs_unchanged(old_program, url):
-    succeed(old_program, url)
-
-
-@pytest.mark.parametrize("engine", ["postgresql"])
-class TestOnTheServerOfItsRelease:
-    @pytest.fixture(name="installed")
-    def its_release(self, release):
-        return release
-
-    def test_a_program_written_for_a_release_runs_unchanged(self, old_program, url):
-        succeed(old_program, url)
-
-
-def test_an_owner_needs_no_upgrade_of_a_file_of_0_2_0(tmp_path):
-    file = shutil.copy(variant.TOP / "regress/sqlite/fixtures/0.2.0.db", tmp_path)
-    # The command outlasts its lease, which must therefore be renewed.
-    succeed(variant.built("client/fence"), "run", f"--url=sqlite:{file}", "--lease=4s", "n", "k", "--", "sleep", "4")
-    with contextlib.closing(sqlite3.connect(file)) as db:
-        assert db.execute("SELECT format FROM fence_control_v1").fetchall() == [(5,)]
 
 
 @pytest.mark.long

@@ -1,4 +1,4 @@
-"""What `make install` gives a user, and that what was written for 0.1.0 works with it."""
+"""What `make install` gives a user, and that what was written for the last release works with it."""
 import re
 
 import pytest
@@ -6,26 +6,28 @@ import release
 import variant
 from commands import BUILD, succeed
 
-PROGRAM = "regress/client/programs/written_for_0_1_0.cc"
-
 
 def test_install_and_uninstall():
     succeed("regress/support/check-install", BUILD)
 
 
-@pytest.fixture(scope="module")
-def program(tmp_path_factory):
-    path, folder = tmp_path_factory.mktemp("program") / "program", variant.built("client")
-    succeed("g++", "-std=c++17", "-Wall", "-Wextra", "-Werror", "-Iclient/include", PROGRAM,
-            f"-L{folder}", f"-Wl,-rpath,{folder}", "-lfence_client", "-o", path)
-    return path
+@pytest.fixture(name="program", scope="module",
+                params=["relinked", pytest.param("recompiled", marks=pytest.mark.long)])
+def program_of_the_last_release(request, tmp_path_factory):
+    folder, library = tmp_path_factory.mktemp("program"), variant.built("client")
+    succeed("tar", "-xf", release.CLIENT / f"{release.LAST}-headers.tar.xz", "-C", folder)
+    headers = folder if request.param == "relinked" else "client/include"
+    succeed("g++", "-std=c++17", "-Wall", "-Wextra", "-Werror", f"-I{headers}",
+            "regress/client/programs/every_class.cc", f"-L{library}", f"-Wl,-rpath,{library}",
+            "-lfence_client", "-pthread", "-o", folder / "program")
+    return folder / "program"
 
 
-def test_a_program_written_for_0_1_0_compiles_and_runs(program, url):
+def test_a_program_of_the_last_release_runs_unchanged(program, url):
     succeed(program, url)
 
 
-def test_the_library_has_the_name_that_programs_linked_with_0_1_0_ask_for(program):
+def test_the_library_has_the_name_that_programs_of_the_last_release_ask_for(program):
     assert "[libfence_client.so.0.1]" in succeed("readelf", "-d", program)
 
 
@@ -33,12 +35,9 @@ def without_value_names(flags):
     return {re.sub(r" [A-Z]+$", " VALUE", flag) for flag in flags}
 
 
-@pytest.mark.parametrize("version", release.VERSIONS)
-def test_every_subcommand_and_flag_of_the_release_is_still_there(version):
-    released = release.recorded(release.CLIENT, version)
+def test_every_subcommand_and_flag_of_the_last_release_is_still_there():
+    released = release.recorded(release.CLIENT, release.LAST)
     today = release.command_flags(variant.built("client/fence"))
-    if version < "0.7.0":  # These fixtures have only the first word of --no-wait and the like.
-        today = {name: [re.sub(r"(--\w+)-.*", r"\1", one) for one in today[name]] for name in today}
     assert len(released) > 10
     for name, flags in released.items():
         assert flags and without_value_names(flags) <= without_value_names(today[name]), name

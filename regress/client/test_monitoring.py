@@ -132,7 +132,7 @@ def test_each_alert_fires_and_stays_quiet_when_it_should(site):
                       " INSERT INTO fence_watched VALUES ('cron', 'never', '10 years')")
         overdue = scrape()
         database.rows("DELETE FROM fence_watched WHERE key <> 'leader';"
-                      " ALTER TABLE fence_watched DROP max_age")  # as in the runbook of 0.3.0
+                      " ALTER TABLE fence_watched DROP max_age")  # The column is optional.
         without_jobs = scrape()
         database.rows("REVOKE SELECT ON fence_watched FROM prometheus")
         no_table = scrape()

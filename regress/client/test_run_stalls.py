@@ -93,10 +93,3 @@ def test_what_counts_as_a_change_of_the_file(start):
     ("--max-stall 60000 --progress-file f", "must be a duration")])
 def test_wrong_options(flags, complaint):
     assert complaint in fence_run(f"--url sqlite:missing run n k {flags} -- true", status=2)
-
-
-@ON_SQLITE
-@pytest.mark.usefixtures("run")
-@pytest.mark.parametrize("flag", ["--ma", "--max", "--max-"])
-def test_released_abbreviations_still_mean_max_hold(flag):
-    assert "longer than --max-hold" in fence_run(f"run n k {flag} 1ms -- sleep 100", status=3)

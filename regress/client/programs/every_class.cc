@@ -1,10 +1,12 @@
-// A program written against the headers of 0.1.0. It uses each class, and must never need a change.
+// Uses each class through the headers of the last release, so it stands for a binary that meets
+// today's library.
 //
-// usage: written_for_0_1_0 URL, of an empty database. Exits with 0, or prints the line that failed.
+// usage: every_class URL, of an empty database. Exits with 0, or prints the line that failed.
 #include <fence/client.h>
 
 #include <cstdio>
 #include <cstdlib>
+#include <future>
 #include <string>
 
 namespace {
@@ -49,6 +51,49 @@ void use_logs(const fence::Database& first, const fence::Database& second) {
   expect(log.latch().has_value() && successor.read().size() == 3);
 }
 
+void use_owners(const fence::Database& database) {
+  std::promise<fence::Error> lost;
+  fence::OwnerOptions options;
+  options.lease = Duration(3600000);
+  options.on_lost = [&](const fence::Error& why) { lost.set_value(why); };
+  const fence::Owner owner = fence::Owner::acquire(database, "jobs", "alone", options);
+  expect(owner.remaining() > Duration(60000) &&
+         !fence::Owner::try_acquire(database, "jobs", "alone"));
+  fence::Log::open(database, "jobs", "alone", 7);
+  try {
+    owner.transact([](fence::Transaction& /*transaction*/) {});
+    expect(false);
+  } catch (const fence::Refused&) {
+    expect(lost.get_future().get().detail().stored_epoch == 7 && owner.loss());
+  }
+}
+
+void use_sessions(const fence::Database& database) {
+  fence::SessionOptions named;
+  named.label = "first";
+  const fence::Session session(database, named, Duration(3600000));
+  const fence::Owner owner = session.acquire("jobs", "report");
+  fence::AcquireOptions options;
+  options.wait = Duration(60000);
+  options.cancellation.emplace();
+  options.on_wait = [&](const fence::Waiting& waiting) {
+    expect(waiting.label == "first" && waiting.position == 1);
+    options.cancellation->cancel();
+  };
+  try {
+    fence::Session(database).acquire("jobs", "report", options);
+    expect(false);
+  } catch (const fence::Cancelled&) {
+  }
+
+  const auto job = [](fence::Owner& running) { running.finish(); };
+  int64_t done = 0;
+  expect(session.once("cron", "bill", 9, job));
+  expect(!session.once("cron", "bill", fence::Schedule{8, Duration(1)}, job, {},
+                       [&](int64_t tick) { done = tick; }));
+  expect(done == 9);
+}
+
 void use_shards(const fence::Database& database) {
   database.query("SELECT " + database.qualified("shard_space_create") + "('fleet', 4)");
   fence::ExecutorOptions options;
@@ -90,6 +135,8 @@ int main(int count, char** arguments) try {
   options.install = true;
   const auto first = fence::Database::open(arguments[1], fence::Fencing::required, options);
   use_logs(first, fence::Database::open(arguments[1], fence::Fencing::required));
+  use_owners(first);
+  use_sessions(first);
   use_shards(first);
   use_locks(first);
 } catch (const std::exception& error) {
