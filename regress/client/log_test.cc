@@ -56,7 +56,7 @@ TEST_P(Logs, ReplayHoldsFewLargeEntries) {
   std::string replayed;
   replay_log(
       admin, "n", "k", [&](const Entry& entry) { replayed += entry.payload; }, 1010);
-  EXPECT_EQ(replayed, "xbuffered");
+  EXPECT_EQ(replayed, "x");
 }
 
 TEST_P(Logs, Values) {

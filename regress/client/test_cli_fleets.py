@@ -3,7 +3,7 @@ import pytest
 from client.command import answer, fence
 from client.fleet_keys import FleetKeys
 from log_file import new_writer
-from places import AND_SQL_EDITION, NOT_ON_SQLITE, ON_SQLITE
+from places import AND_SQL_EDITION, ON_SQLITE
 
 
 @pytest.fixture(name="fleet")

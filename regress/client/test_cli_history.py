@@ -9,7 +9,7 @@ import pytest
 from client.command import LEASE, LOOP, answer, fence, started, status_of
 from client.fleet_keys import FleetKeys
 from log_file import new_writer
-from places import AND_SQL_EDITION, NOT_ON_SQLITE, ON_SQLITE
+from places import AND_SQL_EDITION, ON_SQLITE
 from program import wait_until
 
 COLUMNS = """namespace key seq at cause epoch label since held_ms lease_ms silent_ms next_epoch
