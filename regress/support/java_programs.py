@@ -68,10 +68,11 @@ def built_client(libraries: str) -> tuple[Path, ...]:
 
 
 def java_command(main: str, *sources: Path, libraries: str = "jdbc",
-                 options: Sequence[str] = ()) -> list[str]:
+                 options: Sequence[str] = (), with_client: bool = True) -> list[str]:
     """The command that runs the class `main`. A source is a file or a folder, which may also hold
-    resources. `libraries` is jdbc, boot3 or boot4, and `options` are the JVM's."""
-    client = built_client(libraries)
+    resources. `libraries` is jdbc, boot3 or boot4, and `options` are the JVM's. Without
+    `with_client`, the sources must include a client."""
+    client = built_client(libraries) if with_client else ()
     folders = compiled(sources, libraries, *client), *filter(Path.is_dir, sources), *client
     sockets = installed("jdbc").glob("junixsocket-*.jar")
     return [jdk_tool("java", libraries), *QUICK_START, "--enable-native-access=ALL-UNNAMED",

@@ -39,11 +39,10 @@ def parts_of(client):
     return HAS[client.partition("@")[0]] if client else ALL
 
 
-def command_of(client, sqlite=True):
-    """The command, and the variables that it needs. NAME@VERSION is the client of a release,
-    which takes a minute longer to build if it is to work on SQLite."""
-    if "@" in client:
-        return released_command(*client.split("@"), sqlite)
+def command_of(client):
+    """The command, and the variables that it needs. NAME@last is the client of the last release."""
+    if client.endswith("@last"):
+        return released_command(client.removesuffix("@last"))
     if client == "node":
         return ["node", "--expose-gc", CLIENTS / "node/actor.js"], {
             "NODE_PATH": node_path(or_only_pg=True)}
@@ -64,25 +63,27 @@ def command_of(client, sqlite=True):
             {"PYTHONPATH": str(variant.built("python-package"))})
 
 
-def released_package(language, version, sqlite):
-    """The folder that holds its package fencedb."""
-    if sqlite:
-        return released_build.made(version, f"build/{language}-package/fencedb").parent
-    source = {"python": "client/python/fencedb", "node": "client/node"}[language]
-    folder = f"build/{language}-sources"
-    return released_build.tree(version, "sh", "-c", f"[ -d {folder} ] || (mkdir -p {folder}"
-                               f" && cp -r {source} {folder}/fencedb)") / folder
-
-
-def released_command(client, version, sqlite):
+def released_command(client):
+    """Python's and Node's packages lack their SQLite library, which takes a minute to build."""
     if client == "cpp":
-        return [released_build.made(version, "build/regress/scene_actor")], {}
-    if client.startswith("go"):
-        top = released_build.tree(version, "env", f"GO={DEBIANS_GO}/go", "scripts/go", "build",
+        return [released_build.made("build/regress/scene_actor")], {}
+    if client in GO:
+        top = released_build.tree("env", f"GO={DEBIANS_GO}/go", "scripts/go", "build",
                                   "-o", "build/actor", "./regress/client/go/actor")
         return [top / "build/actor"], {"GO_DRIVER": "pq" if client == "go_pq" else "pgx"}
+    folder = "build/node-sources"  # Node finds a package by the name of its folder.
+    top = released_build.tree("sh", "-c", f"[ -d {folder} ] || (mkdir -p {folder}"
+                              f" && cp -r client/node {folder}/fencedb)")
+    if client == "java":
+        return java_command("fencedb.Actor", top / "regress/client/java/actor",
+                            top / "client/java/core/src/main/java", with_client=False), {}
     command, variables = command_of(client)
-    package = released_package(client.removesuffix("_async"), version, sqlite)
-    top = package.parents[1]
     return ([str(word).replace(str(CLIENTS), f"{top}/regress/client") for word in command],
-            {"PYTHONPATH": str(package), "NODE_PATH": f"{package}:{variables.get('NODE_PATH')}"})
+            {"PYTHONPATH": str(top / "client/python"),
+             "NODE_PATH": f"{top / folder}:{variables.get('NODE_PATH')}"})
+
+
+def use_sqlite_library(monkeypatch, path):
+    """The actors that start from now on load it, instead of their own."""
+    for name in "FENCE_EXTENSION", "ACTOR_SQLITE_LIBRARY":
+        monkeypatch.setenv(name, str(path))

@@ -1,12 +1,27 @@
 import contextlib
 import functools
+import shutil
+import sqlite3
 
 import pytest
+import release
+import variant
 from client.scenes.failover_stage import FailoverStage
 from client.scenes.scene_stage import Stage
 from pgserver import Server
 from router import Router
 from sql_edition import SqlServer
+
+
+@pytest.fixture(name="place")
+def place_or_stored_file(engine, installed, make_place, tmp_path):
+    """In a scene, the parameter `installed` applies to SQLite too."""
+    if engine != "sqlite" or not installed:
+        return make_place()
+    path = shutil.copy(release.SQLITE / f"{installed}.db", tmp_path)
+    with contextlib.closing(sqlite3.connect(path)) as file:
+        file.execute("PRAGMA journal_mode = WAL")
+    return engine, path, variant.extension()
 
 
 @pytest.fixture(name="stage")

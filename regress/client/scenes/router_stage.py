@@ -2,15 +2,14 @@
 import contextlib
 
 from client.scenes.scene_stage import stage_on
-from templates import new_database, released_database
+from templates import new_database
 
 
 @contextlib.contextmanager
-def stage_behind(router, client, start, version=None):
+def stage_behind(router, client, start):
     """`stage.database` is the primary. Fails if the standby has run a query by the end."""
     server = router.server
-    made = released_database(server, version) if version else new_database(server)
-    with made as name, stage_on(server, client, start, name) as stage:
+    with new_database(server) as name, stage_on(server, client, start, name) as stage:
         stage.address["port"] = router.port
         stage.database.rows("CREATE TABLE lag(seen int)")
         router.lag()

@@ -154,7 +154,7 @@ class Actor:
 class Stage:
     """`database` is a connection with an administrator's privileges."""
 
-    def __init__(self, client, place, database, start):
+    def __init__(self, client, place, database, start, protected=True):
         self.client, self.place, self.database, self.start = client, place, database, start
         self.sqlite, self.actors = place[0] == "sqlite", []
         self.commit = "commit" if client in cast.PGX else "COMMIT"  # as its driver spells it
@@ -162,7 +162,11 @@ class Stage:
         self.append = "append" if self.has("logs") else "write"
         self.address = {} if self.sqlite else conninfo_to_dict(place[1])
         database.rows("CREATE TABLE work(key text NOT NULL, epoch bigint, note text)")
-        database.rows("""SELECT fence_protect('work', 'scene', '["key"]')""")
+        if protected:
+            self.protect()
+
+    def protect(self):
+        self.database.rows("""SELECT fence_protect('work', 'scene', '["key"]')""")
 
     def has(self, part):
         return part in cast.parts_of(self.client)
@@ -183,7 +187,7 @@ class Stage:
               cold=False, **address):
         # Linux's autogroup scheduler gives an equal share of the CPU to each process that has
         # called setsid(), as every backend has. Actors that divide pytest's would renew too late.
-        command, variables = cast.command_of(client or self.client, self.sqlite)
+        command, variables = cast.command_of(client or self.client)
         variables = {**variables, **({"MAX_STALL_MS": str(max_stall)} if max_stall else {})}
         arguments = [self.url(**address), lease, label, *["late"] * late]
         actor = Actor(self.start(*command, *arguments,

@@ -187,19 +187,16 @@ def test_calls_and_transactions_share_max_connections(behind_proxy):
 
 
 @WITH_A_POOL
-def test_without_max_connections_no_more_are_opened_than_by_0_5_0(client, stage, behind_proxy):
-    def opened_by(version):
-        a, proxy = behind_proxy(keys=3, client=version)
-        calls = [held(proxy, "slow-poll", a, "acquire slow-poll 0"),
-                 *(a.send(f"acquire j{n} -") for n in range(8))]
-        burst(a, 3)
-        holds_for(0.3, lambda: not any(call.reply() for call in calls))
-        proxy("free")
-        assert all(call.answer().isdigit() for call in calls)
-        stage.database.rows("SELECT fence_depose('scene', key) FROM fence_leases")
-        return logins(proxy)
+def test_without_max_connections_only_transactions_open_further_ones(behind_proxy):
+    a, proxy = behind_proxy(keys=3)
+    calls = [held(proxy, "slow-poll", a, "acquire slow-poll 0"),
+             *(a.send(f"acquire j{n} -") for n in range(8))]
+    burst(a, 3)
+    holds_for(0.3, lambda: not any(call.reply() for call in calls))
+    proxy("free")
 
-    assert opened_by(f"{client}@0.5.0") == opened_by(client) == 2 + 3
+    assert all(call.answer().isdigit() for call in calls)
+    assert logins(proxy) == 2 + 3
 
 
 @plays("postgresql", "sql", without=OTHERS | cast.WITHOUT_CANCEL)

@@ -76,29 +76,20 @@ def warnings_in(text):
     return re.findall("fence cannot evict .*", text)
 
 
-def frozen_member_stops_no_job(stage, client):
+@pytest.mark.long(but="go")
+@plays("sql", without={"cpp"})
+def test_all_jobs_are_done_while_a_member_stays_frozen(stage):
     fleet = Fleet(stage, 8, STEADY)
     add_jobs(stage, *range(8))
-    a = fleet.alone(lease=SHORT, client=client)
+    a = fleet.alone(lease=SHORT)
     hanging = [a.send(f"write {shard} job pause").paused() for shard in (0, 1)]
     stage.freeze(a)
-    b = fleet.join("job", "write", client=client)  # its label is the note of its writes
+    b = fleet.join("job", "write")  # its label is the note of its writes
     wait_until(lambda: jobs_left(stage) == 0)
 
     assert warnings_in(b.said()) == []
     a.program.thaw()
     assert [order.go() for order in hanging] == ["refused"] * 2
-
-
-@pytest.mark.long(but="go")
-@plays("sql", without={"cpp"})
-def test_all_jobs_are_done_while_a_member_stays_frozen(stage):
-    frozen_member_stops_no_job(stage, stage.client)
-
-
-@plays("sql", long=True, without={"cpp", "python_async"})
-def test_so_they_are_with_the_clients_of_0_4_0(stage):
-    frozen_member_stops_no_job(stage, f"{stage.client}@0.4.0")
 
 
 @pytest.mark.long(but="node")

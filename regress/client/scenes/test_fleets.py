@@ -5,7 +5,7 @@ import time
 import pytest
 from client.scenes.fleet_stage import (EVERYWHERE, NEVER, ON_POSTGRESQL, Fleet, held_by, moves,
                                        printed, wait_for_signal)
-from client.scenes.scene_stage import ENGINES, STEADY, holds_for, plays, stage_of_release
+from client.scenes.scene_stage import ENGINES, STEADY, holds_for, plays
 from program import wait_until
 
 
@@ -195,14 +195,3 @@ def test_a_lost_reply_or_connection_ends_no_fleet_and_strands_no_shard(stage):
     wait_until(lambda: held_by(a) == [0, 1, 2, 3])  # sooner than a stranded lease would expire
     assert (a.ask("leave"), proxy("unspent")) == ("ok", 0)
     wait_until(lambda: stage.leases() == 0)
-
-
-@pytest.mark.long
-@ON_POSTGRESQL
-def test_a_server_of_0_3_0_is_enough_and_an_older_one_is_named(client, place_server, start):
-    with stage_of_release("0.3.0", place_server, client, start) as stage:
-        a = Fleet(stage, 1).alone()
-        assert [a.ask(order) for order in ("open 0 k", "append k x", "locate 1 k", "leave")] == [
-            "1", "1", "a", "ok"]
-    with stage_of_release("0.2.0", place_server, client, start) as stage:
-        assert stage.actor().ask("join 1 0 0 idle") == "setup"

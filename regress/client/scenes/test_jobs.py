@@ -5,6 +5,7 @@ import signal
 import time
 
 import pytest
+import released_build
 from client.scenes import cast
 from client.scenes.scene_stage import (ENGINES, EVERYWHERE, ON_POSTGRESQL, SHORT, STEADY, Actor,
                                        Order, Stage, holds_for, minimal, plays, stage_on)
@@ -175,12 +176,16 @@ def test_a_failover_refuses_a_repeated_mark(stage_with_standby):
 
 
 @plays(*ENGINES, long=True)
-@pytest.mark.sqlite_file_of("0.3.0")
-def test_old_and_new_hosts_store_one_result_for_each_of_100_ticks(stage):
-    clients, dice = [stage.client, f"{stage.client}@0.3.0"] * 2, random.Random(1)
-    # The actors of 0.3.0 lack the verb of the warm-up.
-    hosts = [stage.actor(label, 1000, client, cold="@" in client)
-             for label, client in zip("abcd", clients)]
+def test_old_and_new_hosts_store_one_result_for_each_of_100_ticks(stage, monkeypatch):
+    def host(label, client):
+        """On SQLite, each release brings its own library to the one file."""
+        with monkeypatch.context() as patch:
+            if stage.sqlite and client != stage.client:
+                cast.use_sqlite_library(patch, released_build.library())
+            return stage.actor(label, 1000, client)
+
+    clients, dice = [stage.client, f"{stage.client}@last"] * 2, random.Random(1)
+    hosts = list(map(host, "abcd", clients))
     for tick in range(100):
         index, fate = dice.randrange(len(hosts)), dice.choice(["kill", "freeze", None, None])
         victim, others = hosts[index], hosts[:index] + hosts[index + 1:]
@@ -191,10 +196,10 @@ def test_old_and_new_hosts_store_one_result_for_each_of_100_ticks(stage):
             first.paused()
         if fate == "kill":
             victim.program.kill()
-            hosts[index] = stage.actor("new", 1000, clients[index], cold="@" in clients[index])
+            hosts[index] = host("new", clients[index])
         elif fate:
             stage.freeze(victim)
-        rest = [host.send(f"once k {tick} -") for host in others]
+        rest = [other.send(f"once k {tick} -") for other in others]
         # On a loaded machine a run can lose its short lease, and must then be repeated.
         if {order.answer() for order in rest} == {"refused"}:
             wait_until(lambda: others[0].ask(f"once k {tick} -") != "refused")

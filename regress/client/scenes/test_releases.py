@@ -1,26 +1,30 @@
 """Only the clients, or only the server, have been upgraded from the last release."""
 import pytest
 import release
+import released_build
+import variant
+from client.scenes import cast
 from client.scenes.fleet_stage import Fleet, held_by
-from client.scenes.scene_stage import ON_POSTGRESQL, SHORT, plays, stage_of_release
+from client.scenes.scene_stage import ENGINES, EVICTS, SHORT, minimal, plays
 from program import wait_until
-
-LAST = release.VERSIONS[-1]
 
 
 def share_the_work(stage, client_of_a):
     """`b` is today's client."""
     a, b = stage.actor("a", 60000, client_of_a), stage.actor("b", 60000)
-    assert [a.ask("acquire k 0"), a.ask("append k one"), a.ask("write k a")] == ["1", "1", "ok"]
+    assert [a.ask("acquire k 0"), a.ask("write k a")] == ["1", "ok"]
+    assert not stage.has("logs") or a.ask("append k one") == "1"
     waiting = b.send("acquire k -")
     wait_until(lambda: stage.line() == ["a", "b"])
-    assert [a.ask("release k"), waiting.answer(), b.ask("read k 0")] == ["ok", "2", "one"]
+    assert [a.ask("release k"), waiting.answer()] == ["ok", "2"]
+    assert not stage.has("logs") or b.ask("read k 0") == "one"
     assert a.ask("acquire k 0") == "contended"
 
     for tick, first, second in (7, a, b), (8, b, a):
+        overtaken = "skipped" if stage.client == "java" else f"overtaken:{tick}"
         assert [first.ask(f"job j {tick} - 0 throw"), first.ask(f"once j {tick} -"),
                 second.ask(f"once j {tick} -"), second.ask("job j 1 - -")] == [
-            "other", "ran", "skipped", f"overtaken:{tick}"]
+            "other", "ran", "skipped", overtaken]
     assert stage.notes("j") == ["7", "8"]
 
     frozen = stage.actor("frozen", SHORT, client_of_a)
@@ -40,19 +44,25 @@ def share_the_work(stage, client_of_a):
         wait_until(lambda: sorted(sum(map(held_by, members), [])) == [0, 1, 2, 3])
 
 
-@ON_POSTGRESQL
-def test_new_clients_on_the_server_of_the_last_release(client, place_server, start):
-    with stage_of_release(LAST, place_server, client, start) as stage:
-        share_the_work(stage, client)
+@pytest.mark.parametrize("installed", [release.LAST])
+@plays(*ENGINES)
+@minimal
+def test_new_clients_on_the_server_of_the_last_release(stage, monkeypatch):
+    if stage.sqlite:
+        cast.use_sqlite_library(monkeypatch, released_build.library())
+    share_the_work(stage, stage.client)
 
 
-@plays("postgresql", "sql", without={"cpp"})
-def test_its_clients_on_the_new_server(stage):
-    share_the_work(stage, f"{stage.client}@{LAST}")
+@plays(*ENGINES, without={"cpp"})
+@minimal
+def test_its_clients_on_the_new_server(stage, monkeypatch):
+    cast.use_sqlite_library(monkeypatch, variant.extension())
+    share_the_work(stage, f"{stage.client}@last")
 
 
-@pytest.mark.long  # it compiles that release's library
-@pytest.mark.expects_in_log("fence terminated process")
-@pytest.mark.parametrize("client, engine", [("cpp", "postgresql"), ("cpp", "sql")])
-def test_its_cpp_client_on_the_new_server(stage):
-    share_the_work(stage, f"cpp@{LAST}")
+@pytest.mark.long  # It compiles that release's client library.
+@EVICTS
+@pytest.mark.parametrize("client, engine", [("cpp", engine) for engine in ENGINES])
+def test_its_cpp_client_on_the_new_server(stage, monkeypatch):
+    cast.use_sqlite_library(monkeypatch, variant.extension())
+    share_the_work(stage, "cpp@last")

@@ -6,7 +6,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 import pytest
-import release
 import variant
 from client.command import answer, fence, fence_run
 from client.scenes.fleet_stage import Fleet
@@ -17,22 +16,14 @@ from places import NOT_ON_SQLITE
 from program import LONGEST, wait_until
 from router import Router
 
-RELEASES = pytest.mark.parametrize("version", release.marked([None, "0.4.0"]))
-
-
-@pytest.fixture(name="version")
-def current_version():
-    return None
-
 
 @pytest.fixture(name="stage")
-def stage_behind_router(router, client, start, version):
-    with stage_behind(router, client, start, version) as stage:
+def stage_behind_router(router, client, start):
+    with stage_behind(router, client, start) as stage:
         yield stage
 
 
 @pytest.mark.long(but="python")
-@RELEASES
 @ON_POSTGRESQL
 def test_two_owners_that_count_through_a_log_lose_no_increment(stage):
     actors = stage.actor("a", 60000), stage.actor("b", 60000)
@@ -46,7 +37,6 @@ def test_two_owners_that_count_through_a_log_lose_no_increment(stage):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("version", [None, "0.3.0"])  # there the clients read the tick themselves
 @ON_POSTGRESQL
 def test_a_tick_runs_once(stage):
     a, b = stage.actor("a"), stage.actor("b")
@@ -57,7 +47,6 @@ def test_a_tick_runs_once(stage):
 
 
 @pytest.mark.long
-@RELEASES
 @ON_POSTGRESQL
 def test_a_new_owner_gets_the_last_value(stage):
     a, b = stage.actor("a"), stage.actor("b")
@@ -70,7 +59,6 @@ def test_a_new_owner_gets_the_last_value(stage):
 
 
 @pytest.mark.long
-@RELEASES
 @plays("postgresql", "sql", without={"cpp"})
 def test_the_members_of_a_fleet_see_each_other(stage):
     fleet = Fleet(stage, 2)
@@ -131,7 +119,6 @@ def test_only_a_dead_server_is_detached(own, start):
 
 @pytest.mark.long
 @NOT_ON_SQLITE
-@RELEASES
 @pytest.mark.parametrize("client", ["cpp"])
 def test_the_command_shows_the_primary(stage, monkeypatch):
     monkeypatch.setenv("FENCE_URL", stage.url())

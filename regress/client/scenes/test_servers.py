@@ -1,13 +1,6 @@
-"""Servers that restart, fail over, or have an older Fence."""
-import contextlib
-import shutil
-
+"""Servers that restart or fail over."""
 import pytest
-import variant
-from client.scenes.scene_stage import (ON_POSTGRESQL, STEADY, Stage, holds_for, minimal, plays,
-                                       stage_of_release, stage_on)
-from databases import answer, open_database
-from pgserver import TOP
+from client.scenes.scene_stage import ON_POSTGRESQL, STEADY, minimal, stage_on
 from program import wait_until
 
 
@@ -48,30 +41,3 @@ def test_after_a_failover_an_owner_is_refused_and_acquires_again(stage_with_stan
     assert a.ask(f"{stage.append} k late") == "refused"
     assert int(a.ask("acquire k 20000")) > 10**15
     assert a.ask(f"{stage.append} k y") == stage.idx(2)
-
-
-def play_on_0_2_0(stage):
-    a, b = stage.actor("a", STEADY), stage.actor("b", STEADY)
-    assert [a.ask("hold k 3"), a.ask("append k0 x"), a.ask("write k1 a")] == ["ok", "1", "ok"]
-    assert [b.ask("acquire k0 0"), b.ask("claim k2 5")] == ["contended", "5"]
-    waiting = b.send("acquire k0 -")
-
-    holds_for(STEADY / 1000, lambda: stage.leases() == 3 and not waiting.reply())
-    assert [a.losses(), a.ask("release k0"), waiting.answer()] == [["k2"], "ok", "2"]
-    assert [a.ask("once j 1 0"), b.ask("once j 1 0")] == ["ran", "skipped"]
-
-
-@plays("sqlite")
-def test_a_file_of_0_2_0_is_enough(client, engine, start, tmp_path):
-    path = shutil.copy(TOP / "regress/sqlite/fixtures/0.2.0.db", tmp_path)
-    place = engine, path, variant.extension()
-    with contextlib.closing(open_database(place)) as database:
-        play_on_0_2_0(Stage(client, place, database, start))
-        assert answer(database, "SELECT fence_capabilities()")["format"] == "5"
-
-
-@pytest.mark.long
-@ON_POSTGRESQL
-def test_a_server_of_0_2_0_is_enough(client, place_server, start):
-    with stage_of_release("0.2.0", place_server, client, start) as stage:
-        play_on_0_2_0(stage)

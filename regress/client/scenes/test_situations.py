@@ -1,16 +1,11 @@
 """When a scheduled job counts as done. README.md explains the steps."""
-import contextlib
 import json
 import re
-import shutil
 import uuid
 
 import pytest
-import released_build
-import variant
 from client.scenes.router_stage import stage_behind
-from client.scenes.scene_stage import ENGINES, Stage, minimal, plays, stage_of_release
-from databases import open_database
+from client.scenes.scene_stage import ENGINES, minimal, plays
 from program import wait_until
 
 DONE, OPEN = True, False
@@ -82,15 +77,12 @@ WITH_A_HOOK = {
     "the savepoint rolls back, and its transaction outlasts the job": ("ran", DONE, 0),
     "an own one is left open": ("ran", OPEN, 0),
 }
-# An older server cannot tell these apart from a success.
-NEED_STEPS = ("the savepoint", "two overlap, and", "an own one commits inside")
 
 
-def play(stage, left_out=()):
+def play(stage):
     situations = {name: one for name, one in
                   {**ON_EVERY_ENGINE, **({} if stage.sqlite else ON_POSTGRESQL)}.items()
-                  if not name.startswith(left_out)
-                  and (stage.client != "cpp" or ":a" not in one[0])}
+                  if stage.client != "cpp" or ":a" not in one[0]}
     if stage.client == "java":
         situations |= {name: (situations[name][0], *end) for name, end in WITH_A_HOOK.items()
                        if name in situations}
@@ -123,36 +115,11 @@ def test_a_tick_is_done_if_and_only_if_its_work_has_committed(stage):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("version", ["0.2.0", "0.3.0"])
-@plays("postgresql", "sql")
-def test_on_a_server_that_was_not_upgraded(client, place_server, start, version):
-    with stage_of_release(version, place_server, client, start) as stage:
-        play(stage, NEED_STEPS)
-
-
-@pytest.mark.long
 @pytest.mark.expects_in_log("there is no transaction in progress")  # pgpool-II has rolled back
-@pytest.mark.parametrize("version", [None, "0.3.0"])
 @plays("postgresql", "sql")
-def test_behind_a_router(client, router, start, version):
-    with stage_behind(router, client, start, version) as stage:
-        play(stage, NEED_STEPS if version else ())
-
-
-@plays("sqlite")
-def test_on_a_file_of_0_2_0(client, engine, start, tmp_path):
-    path = shutil.copy(variant.TOP / "regress/sqlite/fixtures/0.2.0.db", tmp_path)
-    place = engine, path, variant.extension()
-    with contextlib.closing(open_database(place)) as database:
-        play(Stage(client, place, database, start))
-
-
-@plays("sqlite", long=True)
-@pytest.mark.sqlite_file_of("0.3.0")
-def test_with_the_sqlite_library_of_0_3_0(stage, monkeypatch):
-    for name in "FENCE_EXTENSION", "ACTOR_SQLITE_LIBRARY":
-        monkeypatch.setenv(name, str(released_build.library("0.3.0")))
-    play(stage)
+def test_behind_a_router(client, router, start):
+    with stage_behind(router, client, start) as stage:
+        play(stage)
 
 
 def logged_skips(actor):

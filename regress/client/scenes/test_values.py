@@ -4,7 +4,7 @@ import uuid
 
 import psycopg
 from client.scenes.fleet_stage import Fleet
-from client.scenes.scene_stage import ENGINES, plays, stage_of_release, stage_on
+from client.scenes.scene_stage import ENGINES, plays, stage_on
 from pooler import Pooler
 from program import wait_until
 from replica import Replica
@@ -52,9 +52,8 @@ def test_an_owner_keeps_a_checkpoint(stage):
 
 
 @ON_POSTGRESQL
-def test_a_pooled_server_of_0_4_0_is_enough(client, place_server, start):
-    with stage_of_release("0.4.0", place_server, client, start) as stage, \
-            Pooler(place_server, connections=2) as pooler:
+def test_it_does_so_through_a_pooler(stage, place_server):
+    with Pooler(place_server, connections=2) as pooler:
         keep_a_checkpoint(stage, host=pooler.folder, port=pooler.port)
 
 
