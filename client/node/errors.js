@@ -35,6 +35,9 @@ const TYPES = {
   ZF020: Refused, ZF012: SetupError, ZF013: Conflict, ZF016: Contended, ZF017: Contended,
 };
 
+const TOO_OLD = 'Fence in this database is older than 0.4.0; install the current release, and then'
+  + ' run `fence install`';
+
 // The characters that core/base/escape.cc escapes. They could forge a line or steer a terminal.
 const CONTROL = /[\p{Cc}\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/gu;
 /** @type {(text: string) => string} */
@@ -116,5 +119,5 @@ function hide(value, writer, depth = 5) {
 
 module.exports = {
   Conflict, ConnectionLost, Contended, FenceError, Refused, SetupError, Unconfirmed, UnknownOutcome,
-  driverError, errorFor, escape, hide, inDoubt, quoted, refusalIn,
+  TOO_OLD, driverError, errorFor, escape, hide, inDoubt, quoted, refusalIn,
 };

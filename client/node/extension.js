@@ -3,7 +3,7 @@
 const { existsSync, readFileSync } = require('node:fs');
 const { join } = require('node:path');
 const { files } = require('./copies');
-const { SetupError } = require('./errors');
+const { SetupError, TOO_OLD } = require('./errors');
 
 const SUFFIX = { darwin: '.dylib', win32: '.dll' }[String(process.platform)] ?? '.so';
 
@@ -65,11 +65,11 @@ function load(db) {
     throw new TypeError('load needs a Database of better-sqlite3');
   }
   const version = loadedVersion(db);
-  if (version?.startsWith('0.1.')) {
-    throw new SetupError(`the connection has Fence ${version} loaded, but fencedb needs 0.2;`
-      + ' do not load that library, or upgrade it');
+  if (version) {
+    const [major, minor] = version.split('.').map(Number);
+    if (major === 0 && minor < 4) throw new SetupError(TOO_OLD);
+    return;
   }
-  if (version) return;
   const path = loadablePath();
   try {
     db.loadExtension(path);

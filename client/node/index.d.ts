@@ -177,8 +177,7 @@ export interface AcquireOptions<D = number> extends HoldOptions<D> {
 export interface OnceOptions<D = number> extends AcquireOptions<D> {
   /**
    * Skips the job if a successful run began less than this many milliseconds ago. By default there
-   * is no interval. A number that looks like seconds or hours logs a warning. It needs Fence 0.4 in
-   * the database.
+   * is no interval. A number that looks like seconds or hours logs a warning.
    */
   minInterval?: D;
   /**
@@ -267,7 +266,7 @@ export function loadablePath(): string;
 /**
  * Loads Fence into a SQLite connection that does not have it.
  * @param db A connection of your own. Fence loads itself into those that `connect` returns.
- * @throws {SetupError} if that is impossible, or if the connection has an older Fence.
+ * @throws {SetupError} if that is impossible, or if the connection has a Fence older than 0.4.0.
  */
 export function load(db: SqliteDatabase): void;
 
@@ -460,7 +459,7 @@ export class Session<Db extends Connection = Connection> {
    *   often.
    * @throws {TypeError} if `work` is a generator function.
    * @throws {SetupError} if the oldest member has another number of shards, Fence is missing or
-   *   older than 0.3, or Citus distributes the database.
+   *   too old, or Citus distributes the database.
    * @throws {ConnectionLost} if the first login is refused.
    */
   join(namespace: string, shards: number, work?: (shard: Shard<Db>) => unknown): Promise<Fleet<Db>>;

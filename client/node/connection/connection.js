@@ -4,7 +4,8 @@
 // rule that each call of the client commits by itself, at READ COMMITTED.
 const { now } = require('../clock');
 const { withoutOwner } = require('../current');
-const { ConnectionLost, FenceError, SetupError, driverError, refusalIn } = require('../errors');
+const { ConnectionLost, FenceError, SetupError, TOO_OLD, driverError, refusalIn } =
+  require('../errors');
 const { cancel } = require('./cancel_statement');
 const { Deadline } = require('./deadline');
 const { Dialer } = require('./dial');
@@ -55,10 +56,6 @@ function refuseOtherDriver(db) {
 class Connection {
   /** Unlike the engine, this outlasts a close. */
   sqlite = false;
-  /** The database has Fence 0.2, which lacks campaigns. Known once `call` has connected. */
-  old = false;
-  /** The database has the calls for scheduled jobs, which came with 0.4. */
-  hasOnce = false;
   /** Citus distributes the keys. */
   distributed = false;
   /** The database has PostgreSQL's extension, not the SQL edition. */
@@ -157,19 +154,19 @@ class Connection {
     if (this.#probed && this.inTransaction) this.close();
     // Connecting takes several round trips.
     await this.open(limits.deadline && Math.max(limits.deadline, 1000));
-    if (!this.#probed) await this.probe(limits);
+    if (!this.#probed) await this.#probe(limits);
   }
 
-  /** Finds out what the database offers. @param {Limits} [limits] */
-  async probe(limits) {
+  /** Finds out what the database offers. After a refusal, the next call asks again. */
+  async #probe(/** @type {Limits} */ limits) {
     const { rows: [row] } = await this.run(SQL.probe, [], limits);
     if (this.inTransaction) {
       this.close();
       throw new TypeError(`connect must return ${FORMS}, not one with an open transaction`);
     }
-    [this.old, this.hasOnce] = [!isTrue(row[0]), isTrue(row[1])];
-    this.#readCommitted = this.sqlite || row[2] === 'read committed';
-    [this.distributed, this.extension, this.dialer.role] = [isTrue(row[3]), isTrue(row[4]), row[5]];
+    if (isTrue(row[0])) throw new SetupError(TOO_OLD);
+    this.#readCommitted = this.sqlite || row[1] === 'read committed';
+    [this.distributed, this.extension, this.dialer.role] = [isTrue(row[2]), isTrue(row[3]), row[4]];
     this.#probed = true;
   }
 

@@ -22,20 +22,18 @@ function literal(name) {
 }
 
 const CANNOT_EVICT = '01Z01';
-const INSTALL = "install the extension's current files on the server";
 /** @type {Record<string, string>} */
 const SETUP = {
   '3F000': "Fence is not installed in this database; check the database's name. To add Fence, run"
     + ' CREATE EXTENSION fence or `fence install` as a superuser; on a managed server, run'
     + " `fence install --edition sql` or the SQL that fencedb's sqlEdition() returns",
-  42883: `this database does not have Fence 0.2 or later; ${INSTALL}, then run`
-    + ' ALTER EXTENSION fence UPDATE (or CREATE EXTENSION fence)',
-  '58P01': `the server cannot find Fence's library; ${INSTALL}`,
+  '58P01': "the server cannot find Fence's library; install the extension's current files on the"
+    + ' server',
 };
-SETUP['42P01'] = SETUP['3F000'];
+SETUP['42P01'] = SETUP[42883] = SETUP['3F000'];
 /** The first value of each is a namespace. */
-const FIRST_CALLS = [SQL.campaign, SQL.tryAcquire, SQL.acquire, SQL.claim, SQL.once, SQL.members,
-  SQL.takenShards, SQL.locate, ...TRIES.values()];
+const FIRST_CALLS = [SQL.campaign, SQL.acquire, SQL.claim, SQL.once, SQL.members, SQL.takenShards,
+  SQL.locate, ...TRIES.values()];
 /** These succeed on a read-only server too. */
 const OPENINGS = [SQL.probe, SQL.ping, SQL.begin, SQL.beginReadCommitted];
 

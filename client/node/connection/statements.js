@@ -49,7 +49,8 @@ const PAGE_BYTES = 4 << 20;
 const XID = 'pg_catalog.pg_current_xact_id()::text AS xid';
 const OF_KEY = 'WHERE namespace = ? AND key = ?';
 /** @type {(name: string) => string} */
-const has = (name) => `EXISTS (SELECT FROM pg_catalog.pg_proc WHERE proname = '${name}')::text`;
+const has = (name) => `EXISTS (SELECT FROM pg_catalog.pg_proc WHERE proname = '${name}'`
+  + " AND pronamespace = pg_catalog.to_regnamespace('fence'))";
 // Looking the view up by its name would need a privilege on its schema.
 const DISTRIBUTED = "EXISTS (SELECT FROM pg_catalog.pg_class WHERE relname = 'distributed'"
   + " AND relnamespace = pg_catalog.to_regnamespace('fence_internal'))::text";
@@ -68,16 +69,15 @@ const ifWritable = (name, count) => each(`SELECT fence.${call(name, count)}::tex
   + " WHERE pg_catalog.current_setting('transaction_read_only') = 'off'", '', WRITER);
 
 const SQL = {
-  // Campaigns came with fence_depose, and on SQLite with format 6.
-  probe: read(`SELECT ${has('fence_depose')}, ${has('fence_once')},`
+  // The first column says whether Fence is too old. Every release has fence_version, and those from
+  // 0.4.0 on have fence_once. A SQLite file may be older than the library.
+  probe: read(`SELECT (${has('fence_version')} AND NOT ${has('fence_once')})::text,`
     + ` pg_catalog.current_setting('transaction_isolation'), ${DISTRIBUTED}, ${EXTENSION},`
     + ' current_user::text',
-  "SELECT json_extract(fence_capabilities(), '$.format') + 0 >= 6,"
-    + " EXISTS (SELECT 1 FROM pragma_function_list WHERE name = 'fence_once')"),
+  "SELECT json_extract(fence_capabilities(), '$.format') + 0 < 7"),
   ping: read('SELECT 1'),
   once: answer('fence_once', 8, 2),
   campaign: answer('fence_campaign', 5, 2),
-  tryAcquire: answer('try_fence_acquire', 3),
   acquire: answer('fence_acquire', 3),
   claim: answer('oplog_metadata_upsert', 4),
   resign: action('fence_resign', 3, 2),
@@ -175,4 +175,4 @@ function portable({ session, me }, name, ...rest) {
 const asQuery = (call) => async (sql, values) =>
   (await call(each(sql.replace('::text::bigint', ''), sql, WRITER), values)).rows[0];
 
-module.exports = { PAGE_BYTES, SQL, TRIES, WRITER, asQuery, isTrue, numbered, onPrimary, portable };
+module.exports = { PAGE_BYTES, SQL, TRIES, WRITER, asQuery, isTrue, numbered, portable };

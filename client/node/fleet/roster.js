@@ -1,7 +1,6 @@
 'use strict';
 // What a fleet's namespace says: who the members are, and who owns a shard. Nothing here writes.
 const { SQL } = require('../connection/statements');
-const { isTransient } = require('../connection/transient_errors');
 const { SetupError, quoted } = require('../errors');
 /** @import { Sql } from '../connection/statements' */
 /** @import { SessionState } from '../lease/session_state' */
@@ -30,10 +29,8 @@ class Roster {
     const kept = sql !== SQL.locate;
     const { rows } = await session.call(sql, values, { guard, kept }).catch((error) => {
       guard();
-      if (!session.calls.old || !session.calls.db || isTransient(error)) throw error;
-      throw new SetupError('a fleet needs Fence 0.3 or later in the database; install or upgrade it'
-        + (session.sqlite ? ' with SELECT fence_install()'
-          : ': ALTER EXTENSION fence UPDATE, or on a managed server execute sqlEdition()'));
+      if (!session.sqlite || !/^no such table/.test(error.message)) throw error;
+      throw new SetupError('Fence is not installed in this file; run SELECT fence_install()');
     });
     guard();
     return rows;
@@ -58,7 +55,6 @@ class Roster {
   /** The first poll also finds out whether a fleet can exist here. @param {AbortSignal} signal */
   async firstMembers(signal) {
     const { calls } = this.session, members = await this.members(signal);
-    if (calls.old) await calls.queue.run(() => calls.probe());  // it has been upgraded since
     if (!calls.distributed) return members;
     throw new SetupError('a fleet cannot use a database that Citus distributes, because it needs'
       + ' two keys on one node; use shard spaces');

@@ -201,38 +201,37 @@ class Campaign {
   }
 
   /** Returns the answer, or null if the run is not due. */
-  #poll() {
-    const { job } = this.#goal, { began } = this.#waiter;
-    const lease = this.#lease, { namespace, key } = lease;
-    const { calls, label, lease: length } = this.#session;
+  async #poll() {
+    const { job } = this.#goal, lease = this.#lease, { label, lease: length } = this.#session;
     if (!lease.epoch) lease.identify(this.#place.writer);
-    const campaign = () => calls.old ? this.#ask(SQL.tryAcquire, [namespace, key, length])
-      : this.#ask(SQL.campaign, [namespace, key, lease.writer, length, label]);
-    return job?.poll({ ask: this.#ask, campaign, waited: Math.floor(now() - began) }) ?? campaign();
+    const who = [lease.namespace, lease.key, lease.writer];
+    if (!job) return this.#ask(SQL.campaign, [...who, length, label]);
+    const waited = Math.floor(now() - this.#waiter.began);
+    return job.note(
+      await this.#ask(SQL.once, [...who, job.tick, job.minInterval, length, label, waited]));
   }
 
-  /** @type {(sql: import('../connection/statements').Sql, values: unknown[]) => Promise<any>} */
-  #ask = async (sql, values) => {
+  /** @param {import('../connection/statements').Sql} sql @param {unknown[]} values */
+  async #ask(sql, values) {
     const session = this.#session, { calls } = session, lease = this.#lease, place = this.#place;
     // A won campaign is never repeated, because after a loss that would take the key anew.
     if (lease.epoch) return this.#won.answer;
     let sent = 0;
-    const guard = () => { this.#limits.guard(); sent ||= now(); place.sent ||= !calls.old; };
+    const guard = () => { this.#limits.guard(); sent ||= now(); place.sent = true; };
     const limits = { ...this.#limits, guard, onBreak: () => { place.brokeAt = now(); } };
     const asTry = this.#goal.wait === 0 && !session.sqlite && !calls.distributed && TRIES.get(sql);
     const answer = JSON.parse((await session.call(asTry || sql, values, limits)).rows[0][0]);
     session.outage.proven = true;
     if (answer.owned) {
       [this.#won, place.sent] = [{ answer, sent }, true];
-      // Fence 0.2 chooses the writer.
-      lease.identify(answer.writer ?? lease.writer, BigInt(answer.epoch), answer.last);
+      lease.identify(lease.writer, BigInt(answer.epoch), answer.last);
     } else if (answer.state && answer.state !== 'busy') {
       place.sent = false;  // fence_once has resigned
     } else if (asTry) {
       place.sent = place.brokeAt > -Infinity;  // An earlier poll without an answer may still win.
     }
     return answer;
-  };
+  }
 
   /** The error for a poll that failed or lost. @param {unknown} outcome */
   #errorFor(outcome) {

@@ -2,40 +2,13 @@
 // One run of a scheduled job, from fence_once to fence_finish. The database decides whether it is
 // due, and whether it is done.
 const { after } = require('../clock');
-const { SQL, isTrue, portable } = require('../connection/statements');
-const { SetupError } = require('../errors');
-const older = require('./older_jobs');
+const { isTrue, portable } = require('../connection/statements');
 const { scopes } = require('./scope');
-/** @import { Query, Sql } from '../connection/statements' */
-
-/**
- * @typedef {object} Poll how a campaign asks for the key
- * @property {(sql: Sql, values: unknown[]) => Promise<any>} ask by this statement
- * @property {() => Promise<any>} campaign as for any key
- * @property {number} waited milliseconds since the call began
- */
-/**
- * @typedef {object} Calls
- * @property {(job: Job, poll: Poll) => Promise<any>} once
- * @property {(job: Job, query: Query, steps: string[]) => any} step gives `[steps, xid]`
- * @property {(job: Job, query: Query, steps?: string[]) => any} finish gives a boolean
- */
-
-/** @type {Calls} */
-const current = {
-  once: ({ lease: { session, namespace, key, writer }, tick, minInterval }, { ask, waited }) => ask(
-    SQL.once, [namespace, key, writer, tick, minInterval, session.lease, session.label, waited]),
-  step: ({ lease }, query, steps) => query(...portable(lease, 'fence_step', steps.join(' '))),
-  finish: ({ lease, token }, query, steps) => after(
-    query(...portable(lease, 'fence_finish', token, ...steps ? [steps.join(' ')] : [])),
-    ([done]) => isTrue(done)),
-};
+/** @import { Query } from '../connection/statements' */
 
 class Job {
   /** What `fence_once` returned for `fence_finish`. */
-  token = '';
-  /** Those that granted the key, even if the server is upgraded afterwards. */
-  #calls = current;
+  #token = '';
   /** The answer that the job is not due. @type {{state: string, tick: any} | undefined} */
   #notDue;
   #onOvertaken;
@@ -54,16 +27,12 @@ class Job {
 
   toString() { return `${this.tick === null ? 'the run' : `tick ${this.tick}`} of ${this.lease}`; }
 
-  /** Returns the campaign's answer, or null if the job is not due. @param {Poll} poll */
-  async poll(poll) {
-    const { calls } = this.lease.session;
-    if (this.minInterval && !calls.hasOnce) {
-      await calls.queue.run(() => calls.probe());  // it may have been upgraded since
-      if (!calls.hasOnce) throw new SetupError('minInterval needs Fence 0.4 or later; upgrade it');
-    }
-    if (!this.lease.epoch) this.#calls = calls.hasOnce ? current : older;
-    const { state, run, tick, ...answer } = await this.#calls.once(this, poll);
-    this.token = run;
+  /**
+   * Takes the answer of `fence_once`. Returns the campaign's part, or null if the job is not due.
+   * @param {any} polled
+   */
+  note({ state, run, tick, ...answer }) {
+    this.#token = run;
     if (state !== 'done' && state !== 'overtaken') return answer;
     this.#notDue = { state, tick };
     return null;
@@ -94,22 +63,14 @@ class Job {
   }
 
   /** Asserts the key, and gives `[steps, xid]`. @param {Query} query @param {string[]} sent */
-  step(query, sent) {
-    // On SQLite, the application's connection may have an older library than the session's.
-    const fallBack = (/** @type {unknown} */ error) => {
-      if (!(error instanceof SetupError) || error.code || this.minInterval) throw error;
-      return (this.#calls = older).step(this, query, sent);
-    };
-    try {
-      const row = this.#calls.step(this, query, sent);
-      return row.then ? row.catch(fallBack) : row;
-    } catch (error) {
-      return fallBack(error);
-    }
-  }
+  step(query, sent) { return query(...portable(this.lease, 'fence_step', sent.join(' '))); }
 
   /** Marks the run if the steps stand. @param {Query} query @param {string[]} [steps] */
-  finish(query, steps) { return this.#calls.finish(this, query, steps); }
+  finish(query, steps) {
+    const rest = steps ? [steps.join(' ')] : [];
+    return after(query(...portable(this.lease, 'fence_finish', this.#token, ...rest)),
+      ([done]) => isTrue(done));
+  }
 }
 
 module.exports = { Job };

@@ -99,7 +99,7 @@ class Renewal {
       await connection.prepare(this.#limits);
       for (let at = 0; at < due.length; at += RENEWAL_BATCH) {
         const batch = due.slice(at, at + RENEWAL_BATCH);
-        const singly = connection.old || alone ? batch : await this.#renewMany(batch, connection);
+        const singly = alone ? batch : await this.#renewMany(batch, connection);
         for (const lease of singly) await this.#renewOne(lease, connection);
       }
       this.#broke = false;

@@ -105,14 +105,13 @@ class Transaction {
     const attempt = async () => {
       lease.limits.guard();
       await this.connection.open();
-      let { pairing } = this.connection;
+      const { pairing } = this.connection;
       if (!pairing) await this.run(begin);
       await this.assert(async (sql, values) => {
         if (!pairing) return this.call(sql, values);
         lease.limits.guard();
-        const result = pairing.beginWith(begin, sql, values, lease.limits);
-        pairing = null;  // before Fence 0.4, a job's step takes several statements
-        return result.catch((error) => { throw lease.note(error); });
+        return pairing.beginWith(begin, sql, values, lease.limits)
+          .catch((error) => { throw lease.note(error); });
       });
     };
     // An idle connection may have been closed unnoticed.

@@ -16,7 +16,6 @@ from ._handles import AsyncHandle, AsyncLeader, leading, periodic
 from ._join import AsyncShard, Joining
 from ._lease.campaign import acquire
 from ._lease.candidate import claim
-from ._lease.job import Calls
 from ._lease.session_state import SessionState
 from ._owner import AsyncPsycopg, Connection
 from ._owning import Owning
@@ -109,7 +108,7 @@ class AsyncSession(Generic[Connection]):
                    min_interval: Duration | None = None, on_overtaken: OnOvertaken | None = None
                    ) -> AsyncIterator[AsyncOwner[Connection] | None]:
         """`Session.once` for asyncio. `on_overtaken` may be an async function."""
-        job = JobSteps(Calls(*schedule(tick, min_interval)))
+        job = JobSteps(*schedule(tick, min_interval))
         ownership = Ownership(self._state, namespace, key, max_hold, job)
         if await is_due(ownership, wait, on_overtaken):
             async with AsyncOwner[Connection]._of(ownership) as owner:

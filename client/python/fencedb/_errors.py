@@ -3,6 +3,9 @@ from __future__ import annotations
 
 from typing import Any
 
+TOO_OLD = ("Fence in this database is older than 0.4.0; install the current release, and then run"
+           " `fence install`")
+
 
 class FenceError(Exception):
     """The base class of Fence's exceptions. Neither its message nor its attributes contain a

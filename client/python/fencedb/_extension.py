@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from ._errors import SetupError
+from ._errors import TOO_OLD, SetupError
 
 if TYPE_CHECKING:  # a Python without sqlite3 can still use PostgreSQL
     import sqlite3
@@ -43,7 +43,8 @@ def loadable_path() -> str:
 
 def load(connection: sqlite3.Connection) -> None:
     """Loads Fence into a SQLite connection that does not have it, and leaves extension loading
-    disabled. Raises `SetupError` if that is impossible, or if the connection has an older Fence.
+    disabled. Raises `SetupError` if that is impossible, or if the connection has a Fence older
+    than 0.4.0.
 
     Args:
         connection: One of your own. Fence loads itself into those that `connect` returns.
@@ -58,9 +59,8 @@ def load(connection: sqlite3.Connection) -> None:
         if "no such function" not in str(error):
             raise
     else:
-        if version.startswith("0.1."):
-            raise SetupError(f"the connection has Fence {version} loaded, but fencedb needs 0.2;"
-                             " do not load that library, or upgrade it")
+        if [int(number) for number in version.split(".")[:2]] < [0, 4]:
+            raise SetupError(TOO_OLD)
         return
     if not hasattr(connection, "enable_load_extension"):
         raise SetupError("this Python cannot load SQLite extensions; use one that was built with"

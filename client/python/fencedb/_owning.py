@@ -18,7 +18,6 @@ from ._current import require_function
 from ._errors import Contended
 from ._hook.current_block import current_blocks
 from ._lease.campaign import acquire
-from ._lease.job import Calls
 from ._lease.session_state import SessionState
 from ._logger import warn_once
 from ._owner import Owner
@@ -121,7 +120,7 @@ class Owning:
         if self.is_job:
             tick = None if self.tick is None else tick_number(self.tick())
             return Ownership(self.session, self.namespace, key, self.max_hold,
-                             JobSteps(Calls(tick, self.interval_ms)))
+                             JobSteps(tick, self.interval_ms))
         for block in current_blocks():
             if block.holds(self.session, (self.namespace, key)):
                 block.require()

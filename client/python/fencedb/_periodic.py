@@ -14,7 +14,6 @@ from ._connection.transient_errors import has_transient_cause
 from ._errors import ConnectionLost, Contended, Refused, UnknownOutcome
 from ._hook.current_block import Block
 from ._hook.end_of_block import end_ownership
-from ._lease.job import Calls
 from ._lease.session_state import SessionState
 from ._lease.stall_watch import whereabouts
 from ._lease.work_pause import NO_PAUSE
@@ -71,7 +70,7 @@ class Periodic(Background):
         clock_ms: int = (await self.session.pool.ask(sql.CLOCK))[0]
         if (tick := clock_ms // 1000 // self.period * self.period) != self.tick:
             self.tick, self.failures = tick, 0
-        ownership = Ownership(self.session, *self.name, self.max_hold, JobSteps(Calls(tick, None)))
+        ownership = Ownership(self.session, *self.name, self.max_hold, JobSteps(tick, None))
         return Run(ownership, tick, now() + tick + self.period - clock_ms / 1000)
 
     async def attempt(self, run: Run) -> float:

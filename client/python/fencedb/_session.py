@@ -14,7 +14,6 @@ from ._handles import Handle, Leader, leading, periodic
 from ._join import Fleet, Shard, start
 from ._lease.campaign import acquire
 from ._lease.candidate import claim
-from ._lease.job import Calls
 from ._lease.session_state import SessionState
 from ._owner import Connection, Owner, Psycopg
 from ._owning import Owning
@@ -153,9 +152,8 @@ class Session(Generic[Connection]):
 
         Raises:
             FenceError: if the block ends normally, but the job stays due.
-            SetupError: for `min_interval`, if the database's Fence is older than 0.4.
         """
-        job = JobSteps(Calls(*schedule(tick, min_interval)))
+        job = JobSteps(*schedule(tick, min_interval))
         ownership = Ownership(self._state, namespace, key, max_hold, job)
         if run_blocking(is_due(ownership, wait, on_overtaken)):
             with Owner[Connection]._of(ownership) as owner:
@@ -278,7 +276,7 @@ class Session(Generic[Connection]):
             ConnectionLost: if the session's first login is refused, or later ones for ten leases
                 without a break.
             SetupError: if the oldest member has another number of shards, the database's Fence is
-                older than 0.3, or Citus distributes the database.
+                missing or too old, or Citus distributes the database.
         """
         member = Member(self._state, namespace, shards, work, drain, warmup, Shard._of_held)
         run_blocking(start(member))

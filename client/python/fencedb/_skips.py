@@ -37,13 +37,13 @@ async def is_due(ownership: Ownership, wait: Duration | None,
 
 def log_not_due(ownership: Ownership, answer: Answer, warn_if_overtaken: bool) -> None:
     assert ownership.job
-    calls = ownership.job.calls
+    job = ownership.job
     if answer["state"] == "overtaken":
         log_skip(ownership, f"the later tick {answer['tick']} is done", warn_if_overtaken)
-    elif calls.interval_ms is None or answer.get("tick") == str(calls.tick):
+    elif job.interval_ms is None or answer.get("tick") == str(job.tick):
         log_skip(ownership, "it is done")
     else:
-        log_skip(ownership, f"it last ran less than {calls.interval_ms / 1000:.15g} s ago")
+        log_skip(ownership, f"it last ran less than {job.interval_ms / 1000:.15g} s ago")
 
 
 def log_skip(ownership: Ownership, reason: str, warn_of_overtaking: bool = False) -> None:
@@ -55,7 +55,7 @@ def log_skip(ownership: Ownership, reason: str, warn_of_overtaking: bool = False
         reason += "; the caller itself holds the key, so give this job a key of its own"
     log_event(level, "overtaken" if warn_of_overtaking else "skipped",
               {"label": ownership.session.label, "namespace": namespace, "key": key},
-              "skipped %s of %s, because %s", ownership.job.calls.describe(),
+              "skipped %s of %s, because %s", ownership.job.describe(),
               describe(namespace, key), reason)
 
 

@@ -25,8 +25,6 @@ def first(rows: Any) -> Any:
 
 class Connection:
     db: Any = None  # the driver's connection, while there is one
-    has_line = True  # Fence 0.2 has no campaigns and no fence_renew_many
-    has_once = True  # Fence 0.3 has no fence_once
     has_tries = False  # Only PostgreSQL without Citus can poll and resign in one statement.
     busy = False  # taken for a call or a transaction
     lent = False  # in a transaction whose connection the application has too

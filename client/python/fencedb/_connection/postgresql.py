@@ -6,7 +6,7 @@ import sys
 from contextlib import suppress
 from typing import Any, Sequence
 
-from .._errors import ConnectionLost, FenceError, ReadOnly, SetupError, Unconfirmed
+from .._errors import TOO_OLD, ConnectionLost, FenceError, ReadOnly, SetupError, Unconfirmed
 from .._logger import escape, warn_once
 from .._runtime import GiveUp, Runtime, never
 from . import statements as sql
@@ -16,14 +16,12 @@ from .secret import Secret
 from .transient_errors import (connection_lost, ignoring_database_errors, is_disconnect, is_fatal,
                                one_line, refusal_in, sqlstate)
 
-INSTALL = "install the extension's current files on the server"
 MISSING = ("Fence is not installed in this database, '{}'; check that name, and run your"
            " migrations. To add Fence, run CREATE EXTENSION fence or `fence install` as a"
            " superuser; on a managed server, run `fence install --edition sql` or the SQL that"
            " fencedb.sql_edition() returns")
-TOO_OLD = (f"this database does not have Fence 0.2 or later; {INSTALL}, then run"
-           " ALTER EXTENSION fence UPDATE (or CREATE EXTENSION fence)")
-NO_LIBRARY = f"the server cannot find Fence's library; {INSTALL}"
+NO_LIBRARY = ("the server cannot find Fence's library; install the extension's current files on the"
+              " server")
 GRANT = "as an administrator, run SELECT fence.fence_grant_writer"
 NO_GRANT = (f"this role may not write the namespace; {GRANT}({{}}) for all namespaces, or add one"
             " as the second argument (42501: permission denied for schema fence)")
@@ -83,12 +81,12 @@ class PostgresConnection(Connection):
             db.autocommit = True
         db.prepare_threshold = None  # a pooler may lack prepared statements
         db.add_notice_handler(self.take_notice)
-        (self.read_committed, read_only, missing, too_old, self.has_line, self.has_once,
-         self.has_tries, self.role, denied), = await self.run(sql.GREET, (), limit)
-        if denied:
-            raise setup_error("42501", NO_GRANT.format(literal(self.role)))
+        (self.read_committed, read_only, missing, too_old, self.has_tries, self.role,
+         denied), = await self.run(sql.GREET, (), limit)
         if missing or too_old:
             raise SetupError(MISSING.format(escape(db.info.dbname)) if missing else TOO_OLD)
+        if denied:
+            raise setup_error("42501", NO_GRANT.format(literal(self.role)))
         if read_only:
             raise ReadOnly(READ_ONLY)
 
@@ -145,8 +143,8 @@ class PostgresConnection(Connection):
             return connection_lost(error)
         if state == "25006":
             return ReadOnly(READ_ONLY)
-        if query in (sql.GREET, sql.CAMPAIGN, sql.TRY_ACQUIRE, sql.CLAIM, sql.ONCE, sql.VALUE,
-                     sql.OWNERS, sql.MEMBERS, sql.LOCATE, sql.OPEN, *sql.TRIES.values()):
+        if query in (sql.GREET, sql.CAMPAIGN, sql.CLAIM, sql.ONCE, sql.OWNERS, sql.MEMBERS,
+                     sql.LOCATE, sql.OPEN, *sql.TRIES.values()):
             cause = f"({state}: {one_line(error)})"
             if state == "58P01":
                 return setup_error(state, f"{NO_LIBRARY} {cause}")

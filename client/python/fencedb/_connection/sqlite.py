@@ -5,7 +5,7 @@ import threading
 from contextlib import closing, contextmanager, suppress
 from typing import Any, Iterator, Sequence
 
-from .._errors import SetupError
+from .._errors import TOO_OLD, SetupError
 from .._extension import load
 from .._runtime import GiveUp, never
 from . import statements as sql
@@ -13,17 +13,6 @@ from .connection import Connection
 from .transient_errors import refusal_in
 
 unlockable: set[str] = set()  # files on which this process has inherited a connection in use
-
-
-def has_once(db: Any) -> bool:
-    """`connect` or the application may have loaded an older library than the package's."""
-    try:
-        db.execute(f"EXPLAIN {sql.ONCE.sqlite}", [None] * 8).close()
-    except db.OperationalError as error:
-        if "no such function" not in str(error):
-            raise
-        return False
-    return True
 
 
 class SqliteConnection(Connection):
@@ -48,9 +37,8 @@ class SqliteConnection(Connection):
             raise SetupError("this process was forked during a call or a transaction on the SQLite"
                              " file, so it cannot lock the file; fork before the session is used")
         load(db)
-        self.has_once = has_once(db)
-        self.has_line = not self.cursor.execute(  # the file may be older than the library
-            "SELECT json_extract(fence_capabilities(), '$.format') + 0 < 6").fetchall()[0][0]
+        if self.cursor.execute(sql.HAS_OLD_FORMAT).fetchall()[0][0]:
+            raise SetupError(TOO_OLD)
         (self.timeout_ms,), = self.cursor.execute("PRAGMA busy_timeout").fetchall()
 
     @contextmanager

@@ -32,7 +32,6 @@ Run = Callable[..., Awaitable[Any]]
 
 # Citus forwards a call to the key's node only if it is in no cast or subquery.
 CAMPAIGN = Sql("SELECT fence_campaign(?, ?, ?, ?, ?)")
-TRY_ACQUIRE = Sql("SELECT try_fence_acquire(?, ?, ?)")
 RESIGN = Sql("SELECT fence_resign(?, ?, ?)")
 CLAIM = Sql("SELECT oplog_metadata_upsert(?, ?, ?, ?)")
 EVICT = Sql("SELECT fence_evict(?, ?, ?, ?)")
@@ -46,7 +45,6 @@ ONCE = Sql("SELECT fence_once(?, ?, ?, ?, ?, ?, ?, ?)")
 STEP = Sql("SELECT fence_step(?, ?, ?, ?, ?), 0",
            "SELECT fence.fence_step(?, ?, ?, ?, ?), txid_current()")
 FINISH = Sql("SELECT fence_finish(?, ?, ?, ?, ?, ?)")
-VALUE = Read("SELECT value FROM fenced_values WHERE namespace = ? AND key = ? AND name = ?")
 RECORD = Read("SELECT CAST(epoch AS text), CAST(writer AS text) FROM oplog_metadata"
               " WHERE namespace = ? AND key = ?")
 REMAINING = Read("SELECT remaining_ms FROM fence_leases WHERE namespace = ? AND key = ?"
@@ -54,6 +52,8 @@ REMAINING = Read("SELECT remaining_ms FROM fence_leases WHERE namespace = ? AND 
 CLOCK = Read("SELECT CAST((julianday('now') - 2440587.5) * 86400000 AS integer)",
              "SELECT floor(extract(epoch FROM clock_timestamp()) * 1000)::int8")  # in Unix ms
 OPEN = Sql("SELECT fence_acquire(?, ?, 0)")
+# A SQLite file may be older than the library. Without Fence it has no format, and this gives NULL.
+HAS_OLD_FORMAT = "SELECT json_extract(fence_capabilities(), '$.format') + 0 < 7"
 
 # A fleet's keys, the oldest first. Those of its members sort after those of its shards.
 OWNERS, MEMBERS, LOCATE = (
@@ -94,16 +94,14 @@ TRIES = {poll: Sql("", f"SELECT answer FROM {poll.marked.removeprefix('SELECT ')
          for poll in (CAMPAIGN, ONCE)}
 IS_DISTRIBUTED = ("EXISTS (SELECT FROM pg_catalog.pg_class WHERE relname = 'distributed'"
                   " AND relnamespace = to_regnamespace('fence_internal'))")
-HAS_GRANT = "has_schema_privilege(to_regnamespace('fence'), 'USAGE')"
+# The catalog needs no privilege, and answers even if Fence refuses every call.
+LACKS = ("NOT EXISTS (SELECT FROM pg_catalog.pg_proc WHERE proname = '{}'"
+         " AND pronamespace = to_regnamespace('fence'))")
+# Every release has fence_version, and those from 0.4.0 on have fence_once.
 GREET = Read("SELECT current_setting('transaction_isolation') = 'read committed',"
-             " current_setting('transaction_read_only') = 'on', to_regnamespace('fence') IS NULL,"
-             f" CASE WHEN {HAS_GRANT} THEN"
-             " to_regprocedure('fence.try_fence_acquire(text, text, bigint, bigint)') IS NULL END,"
-             f" CASE WHEN {HAS_GRANT} THEN"
-             " to_regprocedure('fence.fence_resign(text, text, text)') IS NOT NULL END,"
-             " EXISTS (SELECT FROM pg_catalog.pg_proc WHERE proname = 'fence_once'"
-             f" AND pronamespace = to_regnamespace('fence')), NOT {IS_DISTRIBUTED},"
-             f" current_user::text, NOT {HAS_GRANT}")
+             f" current_setting('transaction_read_only') = 'on', {LACKS.format('fence_version')},"
+             f" {LACKS.format('fence_once')}, NOT {IS_DISTRIBUTED}, current_user::text,"
+             " NOT has_schema_privilege(to_regnamespace('fence'), 'USAGE')")
 PING = Read("SELECT 1")
 DISTRIBUTED = Read(f"SELECT {IS_DISTRIBUTED}")
 BACKEND = Read("", "SELECT pg_backend_pid()::int8, txid_current()")

@@ -14,8 +14,7 @@ from .._runtime import GiveUp, never
 from .hash import shard_of
 
 MEMBER = re.compile("member/([1-9][0-9]*)/(0|[1-9][0-9]*)")
-TOO_OLD = ("a fleet needs Fence 0.3 or later in the database; upgrade it with ALTER EXTENSION fence"
-           " UPDATE, with fencedb.sql_edition(), or on SQLite with fence_install()")
+NOT_INSTALLED = "Fence is not installed in this file; run SELECT fence_install()"
 RESIZING = "to change the number, stop every member first"
 
 
@@ -45,13 +44,10 @@ async def read(pool: Pool, query: sql.Sql, namespace: str, shards: int, *values:
     async def rows() -> Any:
         connection = await pool.take(0, give_up)
         try:
-            if not connection.has_line:
-                await connection.close()  # so that the next call notices an upgrade
-                raise SetupError(TOO_OLD)
             return await pool.run(connection, query, (namespace, *values), 0, give_up)
         except Exception as error:
             if pool.sqlite and "no such table" in str(error):
-                raise SetupError(TOO_OLD) from None
+                raise SetupError(NOT_INSTALLED) from None
             raise
         finally:
             await pool.give(connection)

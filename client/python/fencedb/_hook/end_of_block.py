@@ -123,7 +123,7 @@ async def mark_now(ownership: Ownership, job: JobSteps, inside: Joined | None) -
     except Refused as refusal:
         lease.lose(refusal)
     except ConnectionLost as error:
-        raise UnknownOutcome(f"cannot confirm that {job.calls.describe()} of"
+        raise UnknownOutcome(f"cannot confirm that {job.describe()} of"
                              f" {describe(*lease.name)} is done: {error}") from None
     ownership.require_key()
     raise not_done(job)

@@ -353,7 +353,7 @@ class HookedTransaction(FencedTransaction):
         if job and (not job.has_called_finish or self.ownership.has_joined(self.txid)):
             self.lease.log(logging.WARNING, "not-done", "%s of %s stays due, because the"
                            " transaction that outlasted its block is not known to have committed",
-                           job.calls.describe(), describe(*self.lease.name))
+                           job.describe(), describe(*self.lease.name))
         await self.leave_owner()
 
     async def leave_owner(self) -> None:

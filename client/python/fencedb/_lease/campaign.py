@@ -60,7 +60,7 @@ class Campaign(Waiter):
         # Otherwise a mistyped address would look like a key that is never free.
         self.awaits_database = candidate.lease.standing or not self.endless
         job = candidate.job
-        self.kind: object = job and (job.calls.tick, job.calls.interval_ms)  # of its queue
+        self.kind: object = job and (job.tick, job.interval_ms)  # of its queue
         self.is_try = wait <= 0
         self.is_alone = self.is_try  # in a queue of its own
         self.poll: Poll | None = None  # its latest
@@ -252,16 +252,13 @@ class Campaign(Waiter):
 
     def pass_place_on(self) -> Message | None:
         """Leaves the queue. If no call inherits the place, it queues and returns what ends it."""
-        place = None
         if self.candidate.lease.me:
             self.queue.place = Place(self.name)
-        elif self.poll and self.poll.place.has_other_writer():
-            place, self.queue.place = self.queue.place, Place(self.name)
-        if ended := self.waiters.leave(self, self.name, self.kind):
-            self.pool.outage.forget(ended)
-            place = place or ended.place
-        if place:
-            self.releases.keep_resigning(place.who, place.unanswered_at)
-        if place and place.entry:
+        if not (ended := self.waiters.leave(self, self.name, self.kind)):
+            return None
+        self.pool.outage.forget(ended)
+        place = ended.place
+        self.releases.keep_resigning(place.who, place.unanswered_at)
+        if place.entry:
             self.releases.queue(place.entry)
-        return place.entry if place else None
+        return place.entry

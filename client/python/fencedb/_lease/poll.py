@@ -4,21 +4,17 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
-from functools import partial
-from typing import Any
 
 from .._clock import now
 from .._connection import statements as sql
-from .._connection.connection import Connection, first
-from .._connection.secret import Secret
+from .._connection.connection import Connection
 from .._connection.transient_errors import is_of_database
-from .._errors import ConnectionLost, Refused, SetupError
+from .._errors import ConnectionLost, Refused
 from .._logger import describe, log_event
 from .._runtime import GiveUp
 from .._timing import renewal_interval
 from .candidate import Candidate
-from .job import Answer, Calls, Job
-from .older_jobs import OlderCalls
+from .job import Answer, Job
 from .outcome import Outcome
 from .release_queue import Message, release_of
 from .waiters import Queue
@@ -95,51 +91,36 @@ class Poll:
         self.candidate.lease.unanswered_at = self.place.unanswered_at
         self.candidate.begin(self.me, self.answer["last"], self.sent)
 
-    async def ask(self, connection: Connection, query: sql.Sql, *values: object) -> Any:
-        entry = self.place.entry
-        if self.resigns and query in sql.TRIES:
+    async def ask(self, connection: Connection, query: sql.Sql, *more: object) -> Answer:
+        entry, values = self.place.entry, (*self.who, *more)
+        if self.resigns:
             query, values = sql.TRIES[query], (*values, *self.who)
-        if query.writes and connection.has_line:
-            self.place.entry = Message(self.name, sql.RESIGN, self.who)
+        self.place.entry = Message(self.name, sql.RESIGN, self.who)
         try:
-            return first(await self.pool.run(connection, query, values, 0, self.give_up))
+            (text,), = await self.pool.run(connection, query, values, 0, self.give_up)
         except BaseException as error:
             if is_of_database(error) and not isinstance(error, ConnectionLost):
                 self.place.entry = entry  # the call was rolled back
-            elif connection.has_line and not (self.pool.sqlite or isinstance(error, LOOP_ENDS)):
+            elif not (self.pool.sqlite or isinstance(error, LOOP_ENDS)):
                 self.place.unanswered_at = now()
             raise
-
-    async def campaign(self, connection: Connection) -> Answer:
-        lease_ms, label = self.session.renewal.lease_ms, self.session.label
-        text, = await (self.ask(connection, sql.CAMPAIGN, *self.who, lease_ms, label)
-                       if connection.has_line else
-                       self.ask(connection, sql.TRY_ACQUIRE, *self.name, lease_ms))
-        return self.noted(json.loads(text))
-
-    def noted(self, answer: Answer) -> Answer:
-        if answer.get("writer"):
-            answer["writer"] = Secret(answer["writer"])
-        if answer["owned"]:  # without a line, only the epoch can give the key up
-            self.me = (*self.name, int(answer["epoch"]), answer.get("writer", self.who[2]))
+        answer: Answer = json.loads(text)
+        if answer["owned"]:
+            self.me = (*self.name, int(answer["epoch"]), self.who[2])
             self.place.entry = release_of(self.me)
         elif self.resigns and "position" in answer:
             self.place.entry = None
         return answer
 
+    async def campaign(self, connection: Connection) -> Answer:
+        return await self.ask(connection, sql.CAMPAIGN, self.session.renewal.lease_ms,
+                              self.session.label)
+
     async def once(self, connection: Connection, job: Job) -> Answer:
-        """The job keeps the calls that won its key, even if the server is then upgraded."""
-        job.calls = Calls(job.calls.tick, job.calls.interval_ms)
-        if not connection.has_once:
-            try:
-                job.calls = OlderCalls(job.calls, self.pool.sqlite)
-            except SetupError:
-                await connection.close()  # so that the next call notices an upgrade
-                raise
-        lease_ms, label = self.session.renewal.lease_ms, self.session.label
-        answer = await job.calls.once(
-            partial(self.ask, connection), self.who, lease_ms, label,
-            int((now() - self.began) * 1000), partial(self.campaign, connection))
-        if connection.has_once and answer["state"] in ("done", "overtaken"):
+        answer = await self.ask(connection, sql.ONCE, job.tick, job.interval_ms,
+                                self.session.renewal.lease_ms, self.session.label,
+                                int((now() - self.began) * 1000))
+        job.run = answer.get("run", "")
+        if answer["state"] in ("done", "overtaken"):
             self.place.entry = None  # fence_once has resigned
-        return self.noted(answer)
+        return answer

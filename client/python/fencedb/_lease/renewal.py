@@ -114,8 +114,6 @@ class Renewal:
 
     async def renew_due(self, connection: Connection) -> None:
         if due := self.due():
-            if self.failing and not connection.has_line:
-                due.reverse()  # against Fence 0.2, a locked key would hold back the same others
             await self.try_renewing(connection, due)
         self.due_at = min((min(one.renew_at, one.lost_at) for one in list(self.leases)
                            if not one.error), default=math.inf)
@@ -161,11 +159,8 @@ class Renewal:
     async def renew(self, connection: Connection, due: list[Lease], limit: float,
                     details_until: float) -> None:
         sent = now()
-        if connection.has_line:
-            (failed,), = await connection.run(sql.RENEW_MANY, (as_json(due), self.lease_ms), limit)
-            codes = {one["index"]: one["code"] for one in json.loads(failed)}
-        else:
-            codes = dict.fromkeys(range(len(due)), "ZF012")
+        (failed,), = await connection.run(sql.RENEW_MANY, (as_json(due), self.lease_ms), limit)
+        codes = {one["index"]: one["code"] for one in json.loads(failed)}
         for index, lease in enumerate(due):
             if index in codes:
                 lease.note_refusal(codes[index])  # the renewal below may get no answer
@@ -175,6 +170,7 @@ class Renewal:
         # A single renewal also fetches a refusal's detail, but many must not delay the next round.
         for index, code in codes.items():
             lease, refused = due[index], TYPES.get(code) is Refused
+            # Under Citus, ZF012 means that the key is on another node.
             if code == "ZF012" or refused and now() < details_until:
                 await self.renew_one(connection, lease, limit)
             elif refused:

@@ -34,10 +34,6 @@ class Place:
         self.unanswered_at = -math.inf  # when it last gave up on a poll, which may still run
         self.position, self.moved_at = 0, now()
 
-    def has_other_writer(self) -> bool:
-        """Fence 0.2 chooses a winner's writer, so no later poll would find that win."""
-        return bool(self.entry and self.entry.values[-1] != self.who[-1])
-
 
 class Queue:
     """Only its first call polls. In an outage, it counts as one call."""

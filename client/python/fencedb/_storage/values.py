@@ -10,10 +10,11 @@ from .._transaction.of_owner import in_doubt, run_alone
 from .._transaction.ownership import Ownership
 
 PUT = sql.Sql("SELECT fenced_put(?, ?, ?, ?, ?, ?)")
+VALUE = "SELECT value FROM fenced_values WHERE namespace = ? AND key = ? AND name = ?"
 # A standby raises 25006 for the second column. The check that follows cannot do that for it,
 # because a pooler may send the two statements to different servers.
-GET = sql.Read(f"SELECT ({sql.VALUE.sqlite})",
-               f"SELECT ({sql.qualified(sql.VALUE.sqlite)}),"
+GET = sql.Read(f"SELECT ({VALUE})",
+               f"SELECT ({sql.qualified(VALUE)}),"
                " CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.txid_current() END")
 
 

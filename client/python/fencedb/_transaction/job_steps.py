@@ -4,8 +4,10 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import Any, Iterable
 
-from .._connection.statements import Run
-from .._lease.job import FAILED, Calls, Job
+from .._connection.statements import FINISH, STEP, Run
+from .._lease.job import Job
+
+FAILED = "failed"  # the step that never counts
 
 
 class Result(Enum):
@@ -25,8 +27,8 @@ class Step:
 
 
 class JobSteps(Job):
-    def __init__(self, calls: Calls) -> None:
-        super().__init__(calls)
+    def __init__(self, tick: int | None, interval_ms: int | None) -> None:
+        super().__init__(tick, interval_ms)
         # Threads and tasks can overlap, so each removes only the steps that it has sent.
         self._steps: dict[Step, None] = {}
         self.has_called_finish = False  # That transaction may still roll back.
@@ -75,12 +77,16 @@ class JobSteps(Job):
         """Asserts the key, and returns PostgreSQL's ID of the transaction."""
         self.attempt()
         sent = self.steps()
-        answer, xid = await self.calls.step(run, me, as_text(sent))
+        answer, xid = await run(STEP, *me, as_text(sent))
         self.add(Step(Result.UNSEEN, answer), replacing=sent)
-        return xid
+        return int(xid)
+
+    async def mark(self, run: Run, me: tuple[Any, ...], steps: str | None) -> bool:
+        """Marks the run if those steps stand, and returns whether it is done."""
+        return bool((await run(FINISH, *me, self.run, steps))[0])
 
     async def finish(self, run: Run, me: tuple[Any, ...]) -> None:
-        await self.calls.finish(run, me, None)
+        await self.mark(run, me, None)
         self.has_called_finish = True
 
 

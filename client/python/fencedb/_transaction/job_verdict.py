@@ -6,10 +6,9 @@ from enum import Enum, auto
 
 from .._connection.statements import Run
 from .._errors import FenceError
-from .._lease.job import FAILED
 from .._lease.states import Lease
 from .._logger import describe
-from .job_steps import JobSteps, Result, Step, as_text
+from .job_steps import FAILED, JobSteps, Result, Step, as_text
 
 
 class Verdict(Enum):
@@ -41,9 +40,9 @@ async def mark(job: JobSteps, lease: Lease, run: Run) -> bool:
     """Returns whether the run is done. The database checks the key, and the steps whose end nobody
     has seen. With the step `failed` it marks nothing, but tells whether `finish` has committed."""
     if verdict(job) not in (Verdict.DONE, Verdict.DONE_DESPITE_FAILURE):
-        return await job.calls.finish(run, lease.me, FAILED)
+        return await job.mark(run, lease.me, FAILED)
     steps = [step for step in job.steps() if step.result is not Result.FORGIVABLE]
-    return await job.calls.finish(run, lease.me, as_text(steps))
+    return await job.mark(run, lease.me, as_text(steps))
 
 
 def caught_failure(steps: list[Step]) -> str:
@@ -56,7 +55,7 @@ def warn_of_failure(job: JobSteps, lease: Lease) -> None:
     if verdict(job) is Verdict.DONE_DESPITE_FAILURE:
         lease.log(logging.WARNING, "done-despite-failure",
                   "%s of %s is done, although %s and the hook has seen no later write commit",
-                  job.calls.describe(), describe(*lease.name),
+                  job.describe(), describe(*lease.name),
                   caught_failure([job.violation] if job.violation else job.steps()))
 
 
@@ -70,4 +69,4 @@ def not_done(job: JobSteps) -> FenceError:
         why = ("a transaction of the job is still open or was rolled back, perhaps after an ignored"
                " error, or the server has crashed since; commit the job's last transaction, or call"
                " finish first in the one that completes the job")
-    return FenceError(f"{job.calls.describe()} is not done, because {why}")
+    return FenceError(f"{job.describe()} is not done, because {why}")

@@ -7,10 +7,8 @@ from typing import Any
 
 from .._clock import now
 from .._connection import statements as sql
-from .._connection.sqlite import has_once
 from .._connection.transient_errors import is_locked
 from .._errors import FenceError
-from .._lease.older_jobs import OlderCalls
 from .._lease.renewal import as_json, batches
 from .._lease.session_state import left_open
 from .application_drivers import Joined, join_transaction
@@ -46,8 +44,6 @@ async def assert_on(ownership: Ownership, connection: object) -> Joined:
     run = partial(run_in, ownership, joined)
     if joined.sqlite:
         await renew_in(ownership, joined)
-        if job and not has_once(joined.db):
-            job.calls = OlderCalls(job.calls, sqlite=True)
     if job:
         joined.xid = await job.take_step(run, me)
     elif not joined.sqlite:
