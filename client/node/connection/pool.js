@@ -22,7 +22,7 @@ class Pool {
   #opening;
   /** @type {WeakMap<object, Queue>} */
   #series = new WeakMap();
-  /** `connect` gave a single owner no second connection, so it renews between its calls. */
+  /** A full pool gave a single owner no second connection, so it renews between its calls. */
   #sharing = false;
 
   /**
@@ -61,8 +61,8 @@ class Pool {
     const pooled = alone && Boolean(calls.db?.release);
     await renewals.queue.run(() => renewals.prepare(pooled ? { deadline: 1000 } : {}))
       .catch((error) => {
-        this.#sharing = pooled || alone && error instanceof TypeError;
-        if (!this.#sharing) throw error;
+        this.#sharing = pooled;
+        if (!pooled) throw error;
       });
   }
 

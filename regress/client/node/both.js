@@ -16,6 +16,7 @@ test('run releases the key however its function ends', async (t) => {
     failure);
   const owner = await own(t, { wait: 0 }, connect, key);
   assert.deepEqual([owner.epoch, await owner.append('b')], [3n, 2n]);
+  assert.deepEqual(JSON.parse(JSON.stringify(owner)), { namespace: 'app', key, epoch: '3' });
   await owner[Symbol.asyncDispose]();
   await assert.rejects(owner.check(), { name: 'Refused', message: 'the key was released' });
 });
@@ -152,7 +153,8 @@ test('renewals outlast the lease, idle or busy, and notice a takeover', async (t
 
 test('bad arguments are named', async (t) => {
   const owner = await own(t), used = connect();
-  await (await own(t, {}, () => used)).release();
+  // On SQLite, an owner takes only one connection.
+  if (file) await (await own(t, {}, () => used)).release();
   for (const [call, message] of [
     [() => own(t, { lease: 30 }), /lease must be 100 to/],
     [() => own(t, { wait: NaN }), /wait must be/],

@@ -31,6 +31,17 @@ test('a leader hands over at its stop, and ends with its session', async (t) => 
   assert.deepEqual(await inLine(key), []);
 });
 
+test('a handle, a fleet and a session end when they are disposed of', async (t) => {
+  const mine = session(t, { lease: '5m' }), key = newKey(), leader = mine.leader('app', key);
+  const fleet = await mine.join(newKey(), 1, { warmup: 0 });
+  await until(() => leader.isLeader && fleet.shards.length > 0);
+  await Promise.all([leader[Symbol.asyncDispose](), fleet[Symbol.asyncDispose]()]);
+  assert.deepEqual([await inLine(key), fleet.shards], [[], []]);
+  const owner = await mine.acquire('app', key);
+  await mine[Symbol.asyncDispose]();
+  assert.ok(owner.signal.aborted);
+});
+
 test('work that has returned keeps the key, and runs again in the next term', async (t) => {
   const [keys, count] = logging(t, { lease: '3s', maxStall: '3s' }), key = newKey(), terms = [];
   keys.leader('app', key, (owner) => { terms.push(owner); });

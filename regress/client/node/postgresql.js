@@ -8,7 +8,7 @@ const { ConnectionLost, Owner, Session, UnknownOutcome, lead } = require('fenced
 const { ask, claim, entries, insert, newKey, own, proxy, session, stored, takeOver, until } =
   require('./place');
 
-const { OLD_DATABASE, POOLER } = process.env;
+const { EMPTY_SCHEMA, POOLER } = process.env;
 
 const sessionsOf = (name) => `FROM pg_stat_activity WHERE application_name = '${name}'`;
 const terminate = (name) => ask(`SELECT pg_terminate_backend(pid) ${sessionsOf(name)}`);
@@ -169,12 +169,12 @@ test("a server's error does not quote the writer", async (t) => {
 });
 
 // The tests of the SQL edition have no superuser.
-test('missing setup gives one message that says what to do', { skip: !OLD_DATABASE }, async (t) => {
+test('missing setup gives one message that says what to do', { skip: !EMPTY_SCHEMA }, async (t) => {
   await ask('CREATE ROLE stranger LOGIN');
   t.after(() => ask('DROP ROLE stranger'));
   for (const [config, name, message] of [
     [{ database: 'postgres' }, 'SetupError', /CREATE EXTENSION fence.*sqlEdition/],
-    [{ database: OLD_DATABASE }, 'SetupError', /ALTER EXTENSION fence UPDATE/],
+    [{ database: EMPTY_SCHEMA }, 'SetupError', /not installed/],
     [{ user: 'stranger' }, 'SetupError', /fence_grant_writer/],
     [{ port: 1 }, 'ConnectionLost', /ENOENT/],
   ]) await assert.rejects(own(t, {}, () => new Client(config)), { name, message });
@@ -210,7 +210,7 @@ test('a member leaves although the server does not answer the cancellation', asy
   await terminate(name);
 });
 
-test("a fleet's missing grant names the namespace", { skip: !OLD_DATABASE }, async (t) => {
+test("a fleet's missing grant names the namespace", { skip: !EMPTY_SCHEMA }, async (t) => {
   await ask('CREATE ROLE narrow LOGIN');
   await ask("SELECT fence.fence_grant_writer('narrow', 'granted')");
   const mine = session(t, { lease: 4000 }, () => new Client({ user: 'narrow' }));

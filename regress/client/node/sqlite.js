@@ -16,8 +16,18 @@ test('load is repeatable, and an unprepared database says what to do', async (t)
   await assert.rejects(own(t, {}, () => db), { name: 'SetupError', message: /connect to a file/ });
   await assert.rejects(own(t, {}, () => new Database(`${file}.empty`)),
     { name: 'SetupError', message: /fence_install/ });
-  assert.throws(() => load(new Database().function('fence_version', () => '0.1.0')),
-    { name: 'SetupError', message: /Fence 0.1.0 .* upgrade/ });
+});
+
+test('load refuses only a library before 0.4.0', () => {
+  const withFence = (version) => new Database().function('fence_version', () => version);
+  for (const version of ['0.1.0', '0.3.0']) {
+    assert.throws(() => load(withFence(version)), /SetupError: .* older than 0\.4\.0/);
+  }
+  for (const version of ['0.4.0', '0.10.0', '0.30.1', '1.0.0']) {
+    const db = withFence(version);
+    load(db);
+    assert.equal(db.prepare('SELECT fence_version()').pluck().get(), version);
+  }
 });
 
 test('a connection that a pool keeps is left as it was', async (t) => {

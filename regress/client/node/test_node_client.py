@@ -5,10 +5,8 @@ import shutil
 from pathlib import Path
 
 import pytest
-import release
 import sources
 import variant
-from client.scenes.scene_stage import stage_of_release
 from commands import run, succeed
 from node_modules import link_modules, node_path
 from pooler import Pooler
@@ -30,8 +28,7 @@ def passes(database, variables, names=()):
     database.rows("""SELECT fence_protect('note', 'app', '["key"]')""")
     shared = "both", "sessions", "jobs", "outages", "options", "values", "stalls"
     own = ["sqlite"] if "SQLITE_FILE" in variables else ["postgresql", "pools"]
-    frozen = [f"written_for_{version.replace('.', '_')}" for version in release.VERSIONS[1:]]
-    for name in names or [*frozen, *shared, *own]:
+    for name in names or [*shared, *own]:
         status, output = node("--expose-gc", "--test-reporter=tap", HERE / f"{name}.js",
                               **variables)
         assert status == 0 and re.search(r"^# pass [1-9]\d*\n# fail 0\n", output, re.M), output
@@ -45,11 +42,10 @@ def test_on_sqlite(place, database):
 @pytest.mark.parametrize("engine", ["postgresql"])
 @pytest.mark.expects_in_log(NESTED)
 def test_on_postgresql(place, database, server):
-    # What a client sees of 0.1.0: the schema, without fence_acquire.
     server.sql("DROP EXTENSION fence; CREATE SCHEMA IF NOT EXISTS fence")
     with Pooler(server, connections=2) as pooler:
         passes(database, {**server.variables(), "PGDATABASE": conninfo_to_dict(place[1])["dbname"],
-                          "POOLER": str(pooler.folder), "OLD_DATABASE": "fence"})
+                          "POOLER": str(pooler.folder), "EMPTY_SCHEMA": "fence"})
 
 
 @pytest.mark.long
@@ -80,29 +76,6 @@ def test_no_claim_after_what_happened_on_the_applications_connection(place, data
 def test_trouble_after_a_good_start(place, database, name):
     passes(database, {**place.server.variables(),
                       "PGDATABASE": conninfo_to_dict(place[1])["dbname"]}, [name])
-
-
-@pytest.mark.parametrize("engine, installed", [
-    pytest.param(engine, *one.values, marks=one.marks)
-    for engine, first in (("postgresql", 1), ("sql", 2))
-    for one in release.marked(release.VERSIONS[first:])])
-def test_a_program_for_a_release_on_its_server(place, database, installed):
-    address = conninfo_to_dict(place[1])
-    passes(database, {**place.server.variables(), "PGUSER": address["user"],
-                      "PGDATABASE": address["dbname"]},
-           [f"written_for_{installed.replace('.', '_')}"])
-
-
-@pytest.mark.parametrize("engine", ["postgresql"])
-def test_an_upgrade_of_the_server_breaks_no_run_and_allows_an_interval(place_server, start):
-    with stage_of_release("0.3.0", place_server, "node", start) as stage:
-        actor, idle = stage.actor(lease=60000), stage.actor()
-        job = actor.send("job k 7 - 0 own[ insert:o ] pause own[ insert:o ]").paused()
-        assert idle.ask("job j - 60000 0") == "setup"
-        stage.database.rows("ALTER EXTENSION fence UPDATE")
-
-        assert [idle.ask("job j - 60000 0"), actor.ask("job j - 60000 0")] == ["ran", "skipped"]
-        assert [job.go(), actor.ask("job k 7 - 0")] == ["ran", "skipped"]
 
 
 @pytest.mark.parametrize("library, advice", [(None, "install a C++ compiler"),
@@ -157,8 +130,7 @@ def test_types(tmp_path):
     succeed(MODULES / ".bin/tsc", "--noEmit", "--checkJs", "--strict", "--target", "es2022",
             "--module", "node16", "--lib", "es2022", "--skipLibCheck", "--types", "node",
             "--typeRoots", MODULES / "@types", "--baseUrl", MODULES / "@types",
-            *package, HERE / "usage.ts", *HERE.glob("written_for_*.ts"),
-            shutil.copy(HERE / "postgres_js.mts", tmp_path))
+            *package, HERE / "usage.ts", shutil.copy(HERE / "postgres_js.mts", tmp_path))
 
 
 @pytest.mark.lint

@@ -1,8 +1,12 @@
 // Only compiled: index.d.ts must fit the implementation, and the drivers' own types.
 import Database = require('better-sqlite3');
+import * as pg from 'pg';
 import { Client, Pool } from 'pg';
 import {
-  Duration, Fleet, Owner, Session, SessionOptions, Shard, lead, load, shardOf, sqlEdition,
+  AcquireOptions, ClaimOptions, ConnectionOptions, Duration, Fleet, FollowOptions, Handle,
+  HoldOptions, JoinOptions, LeadOptions, Leader, Logger, OnceOptions, OpenTransaction, Options,
+  Owner, Session, SessionOptions, Shard, Tick, Warning, currentOwner, followOwner, lead, load,
+  prismaExtension, shardOf, sqlEdition, unfenced,
 } from '../../../client/node';
 // Beside index.d.ts, index.js cannot be imported, so these are the modules that it exports from.
 import current = require('../../../client/node/current');
@@ -80,10 +84,52 @@ export async function useOptions(session: Session<Client>, numbers: SessionOptio
   await session.once('jobs', 7, { minInterval: '22h', wait: 0, maxHold: '1h' }, () => {});
   await session.join('workers', 8, { drain: '1s', warmup: '0' }, (shard) => shard.waitForStop('1s'));
   new Session(() => new Client(), { logger: { warn: ({ event, key }) => event === 'lost' && key } });
-  return (numbers.lease ?? 30_000) / 3;  // programs for 0.4.0 compute with their options
+  return (numbers.lease ?? 30_000) / 3;  // By default, a duration is a number.
 }
 
-// Programs for 0.4.0 do all of this with a plain Owner or Shard, so its `db` must stay `any`.
+export async function useNamedOptions(time: Duration, tick: Tick, open: OpenTransaction) {
+  const logger: Logger = {
+    warn: ({ event, message, label }: Warning): string[] => [event, message, label],
+    info: ({ msg, namespace, key, epoch, code, trace, host, durationMs }: Warning):
+      [(string | undefined)[], number | undefined] =>
+      [[msg, namespace, key, epoch, code, trace, host], durationMs],
+  };
+  const limit: ConnectionOptions = { maxConnections: 3 };
+  const ofSession: SessionOptions<Duration> = { lease: time, maxStall: time, logger };
+  const hold: HoldOptions<Duration> = { maxHold: time }, claim: ClaimOptions<Duration> = hold;
+  const acquire: AcquireOptions<Duration> = { ...hold, wait: time };
+  const once: OnceOptions<Duration> = { ...acquire, minInterval: time };
+  const join: JoinOptions<Duration> = { drain: time, warmup: time };
+  const ofOwner: Options<Duration> = { ...ofSession, ...acquire };
+  const ofLeader: LeadOptions<Duration> = { ...ofSession, ...hold, retry: true };
+  const connect = () => new Client(), session = new Session(connect, { ...ofSession, ...limit });
+  await session.claim('jobs', 7, 3, claim, (owner) => owner.assertOn(open));
+  await session.once('jobs', 7, tick, once, (owner) => owner.finish(open));
+  await session.once('jobs', 7, '2027-01-31', () => {});
+  await session.join('workers', 8, join);
+  await Owner.run(connect, 'jobs', 7, ofOwner, () => {});
+  await lead(connect, 'jobs', 7, ofLeader, () => {});
+}
+
+export async function useHandles(session: Session<Client>): Promise<bigint | null> {
+  const job: Handle =
+    session.every('jobs', 7, '1w', { maxHold: '1min' }, (owner, tick) => owner.key + tick.toFixed());
+  if (job.isStuck) await Promise.all([job.stop(), job.stop(1), job.stop('30 s')]);
+  await using leader: Leader<Client> = session.leader('jobs', 8);
+  return leader.isLeader ? leader.use(async (owner: Owner<Client>) => owner.epoch) : leader.epoch;
+}
+
+export async function useHook(owner: Owner<Client>, options: FollowOptions): Promise<bigint> {
+  const hooked: [Pool, Client, typeof pg] =
+    [followOwner(new Pool(), options), followOwner(new Client()), followOwner(pg)];
+  const onPoolCreated: (created: Pool) => void | Promise<void> = followOwner;
+  const extended: { note: string } = prismaExtension({ note: 'a model' });
+  await Promise.all([onPoolCreated(hooked[0]), owner.append(extended.note)]);
+  const found: Owner | undefined = await unfenced(currentOwner);
+  return found?.epoch ?? owner.use((same: Owner<Client>) => unfenced(async () => same.epoch));
+}
+
+// With a plain Owner or Shard, `db` is `any`.
 export async function usePlainly(typed: Owner<Client>, shard: Shard) {
   const plain: Owner = typed;
   await plain.transaction((db: Client & { tenant(): string }) => db.tenant());

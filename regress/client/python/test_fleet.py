@@ -129,6 +129,8 @@ async def test_leaving_leaves_nothing_behind(open_session, database, awaits):
         fleet = await alone(session, 3, lambda shard: shard.wait_for_stop(), drain=NEVER)
         shard, member = shard_of(fleet, "k"), weakref.ref(fleet._member)
         assert isinstance(shard, fencedb.AsyncOwner if awaits else fencedb.Owner)
+        assert isinstance(shard, fencedb.AsyncShard if awaits else fencedb.Shard)
+        assert isinstance(fleet, fencedb.AsyncFleet if awaits else fencedb.Fleet)
         assert (shard.stopping, await do(shard.wait_for_stop(-1))) == (False, False)
         async with inside(fleet):
             pass

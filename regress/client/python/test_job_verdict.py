@@ -150,6 +150,16 @@ def test_a_write_that_outlasts_the_job_counts_although_another_has_failed(pool, 
     assert [record.fence["event"] for record in caplog.records] == ["done-despite-failure"]
 
 
+@ON_POSTGRESQL
+def test_a_rollback_after_the_jobs_block_is_logged_as_not_done(pool, stage, session, caplog):
+    with pool.connection() as db:
+        with session.once("app", "a", 1):
+            db.execute(INSERT, [1])
+        db.rollback()
+    stage.due("a")
+    assert [record.fence["event"] for record in caplog.records] == ["not-done"]
+
+
 @pytest.fixture(name="cut_off")
 def session_behind_proxy(place, proxied):
     connect = functools.partial(psycopg.connect, place[1], port=proxied[1].rpartition("=")[2])

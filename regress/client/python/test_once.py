@@ -1,11 +1,9 @@
 """What the scenes leave out of once: other drivers, wrap, and the arguments."""
 import contextlib
-import sqlite3
 from datetime import datetime, timezone
 
 import psycopg
 import pytest
-import released_build
 from client.python.applications import ALL, ASYNC, ON_POSTGRESQL, ON_SQLITE
 from client.python.either import (do, fencedb, in_loop, inside, leases, on_postgresql, only, stored,
                                   tick)
@@ -120,34 +118,3 @@ async def test_an_overtaken_tick_is_reported(open_session, caplog):
                 assert bool(owner) == (due is noon)
     assert (noted, caplog.messages) == ([1577880000], [
         "skipped tick 9 of key '7' in namespace 'bank', because the later tick 1577880000 is done"])
-
-
-@pytest.mark.parametrize("engine", ["postgresql"])
-def test_a_server_is_upgraded_during_a_run(place, database):
-    database.connection.execute("DROP EXTENSION fence; CREATE EXTENSION fence VERSION '0.3.0'")
-    with fencedb.Session(lambda: psycopg.connect(place[1])) as session:
-        with session.once("bank", 7, 1) as owner:
-            with owner.transaction():
-                pass
-            with pytest.raises(fencedb.SetupError, match="min_interval needs Fence 0.4"):
-                session.once("bank", 8, min_interval="1h").__enter__()
-            database.connection.execute("ALTER EXTENSION fence UPDATE")
-            with session.once("bank", 8, min_interval="1h") as other:
-                assert other
-            with psycopg.connect(place[1]) as db:
-                owner.assert_on(db)
-    assert tick(database) == 1
-
-
-@pytest.mark.long  # it builds that release
-@pytest.mark.parametrize("engine", ["sqlite"])
-@pytest.mark.sqlite_file_of("0.3.0")
-def test_the_application_may_have_loaded_the_library_of_0_3_0(place, bank, database):
-    db = sqlite3.connect(place[1])
-    db.enable_load_extension(True)
-    db.load_extension(str(released_build.library("0.3.0")))
-    with fencedb.Session(lambda: sqlite3.connect(place[1])) as session:
-        with session.once("bank", 7, 1) as owner, db:
-            owner.assert_on(db)
-            db.execute(DEPOSIT)
-    assert (tick(database), stored(database)[0]) == (1, [(100,)])

@@ -251,3 +251,12 @@ async def test_tasks_take_turns_and_a_cancelled_append_ends_the_ownership(own, d
             await asyncio.wait_for(owner.append("cancelled"), 0.1)
         assert isinstance(owner.loss, fencedb.UnknownOutcome)
     assert database.rows("SELECT * FROM fence_leases") == []
+
+
+@on_postgresql
+@in_loop
+async def test_an_append_joins_the_pipeline_of_its_transaction(own, database):
+    async with own() as owner, inside(owner.transaction()) as db, inside(db.pipeline()):
+        await deposit(db)
+        assert await do(owner.append(bytearray(b"a"))) == 1
+    assert stored(database) == ([(100,)], [b"a"])

@@ -1,12 +1,10 @@
-"""Signals, forks and sleep, each in a process of its own, and programs of earlier releases."""
+"""Signals, forks and sleep, each in a process of its own."""
 import signal
 import sys
-from pathlib import Path
 
 import pytest
 from client.python.either import PACKAGE, leases, stored
 from program import LONGEST, wait_until
-from release import VERSIONS, marked
 
 
 def test_a_child_leaves_the_key_and_the_transaction_to_its_parent(run, database):
@@ -147,17 +145,3 @@ from fencedb._runtime import Threads, run_blocking
 for nanoseconds in range(1, 5000):
     run_blocking(Threads.sleep(nanoseconds / 1e9, [], bool))""", environment=PACKAGE)
     assert program.process.wait(LONGEST) == 0
-
-
-@pytest.mark.parametrize("release, engine, installed", [
-    *((version.replace(".", "_"), engine, None) for version in VERSIONS[1:]
-      for engine in ("sqlite", "postgresql")),
-    *(pytest.param(one.values[0].replace(".", "_"), engine, *one.values, marks=one.marks)
-      for engine, first in (("postgresql", 1), ("sql", 2)) for one in marked(VERSIONS[first:]))])
-@pytest.mark.expects_in_log("still waiting .* set lock_timeout")
-def test_a_program_for_a_release_runs_unchanged(release, place, bank, start):
-    if release == "0_3_0":
-        pytest.importorskip("psycopg_pool")
-    program = start(sys.executable, Path(__file__).with_name(f"written_for_{release}.py"),
-                    *place[:2], environment=PACKAGE)
-    assert program.process.wait(LONGEST) == 0 and program.said().endswith("done\n")

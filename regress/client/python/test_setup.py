@@ -1,4 +1,5 @@
 """A missing or old Fence, and a wrong argument, give one message that says what to do."""
+import json
 import pickle
 import shutil
 import sqlite3
@@ -7,6 +8,7 @@ import sys
 
 import psycopg
 import pytest
+import released_build
 import variant
 from client.python.either import fencedb, in_loop
 
@@ -19,8 +21,7 @@ def acquire(connect, **options):
 @pytest.mark.parametrize("engine", ["postgresql"])
 @pytest.mark.parametrize("change, user, advice", [
     ("DROP EXTENSION fence", "postgres", r"CREATE EXTENSION fence.*sql_edition\(\)"),
-    ("DROP EXTENSION fence; CREATE EXTENSION fence VERSION '0.1.0'", "postgres",
-     "ALTER EXTENSION fence UPDATE"),
+    ("DROP EXTENSION fence; CREATE SCHEMA IF NOT EXISTS fence", "postgres", "not installed"),
     ("CREATE ROLE no_grant LOGIN", "no_grant", "fence_grant_writer")])
 def test_postgresql(place, database, change, user, advice):
     database.connection.execute(change)
@@ -59,11 +60,12 @@ def test_an_unreachable_server_fails_at_once(tmp_path):
         acquire(lambda: psycopg.connect(host=tmp_path))
 
 
-@pytest.mark.parametrize("fixture", [None, "0.1.0.db"])
-def test_a_file_without_the_current_format(fixture, tmp_path):
+@pytest.mark.parametrize("fixture, advice", [(None, r"hint: .*fence_install\(\)"),
+                                             ("0.3.0.db", "older than 0.4.0")])
+def test_a_file_without_the_current_format(fixture, advice, tmp_path):
     if fixture:
         shutil.copy(variant.TOP / "regress/sqlite/fixtures" / fixture, tmp_path / "app.db")
-    with pytest.raises(fencedb.SetupError, match=r"hint: .*fence_install\(\)"):
+    with pytest.raises(fencedb.SetupError, match=advice):
         acquire(lambda: sqlite3.connect(tmp_path / "app.db"))
     db = sqlite3.connect(tmp_path / "app.db")
     fencedb.load(db)
@@ -72,6 +74,21 @@ def test_a_file_without_the_current_format(fixture, tmp_path):
     assert acquire(lambda: sqlite3.connect(tmp_path / "app.db")) == 1
     with pytest.raises(sqlite3.OperationalError, match="not authorized"):
         db.execute("SELECT load_extension('other')")
+
+
+def load_beside(version):
+    db = sqlite3.connect(":memory:")
+    db.create_function("fence_version", 0, lambda: version)
+    fencedb.load(db)
+    return db.execute("SELECT fence_version()").fetchone()[0]
+
+
+def test_load_refuses_only_a_library_before_0_4_0():
+    for version in "0.1.0", "0.3.0":
+        with pytest.raises(fencedb.SetupError, match="older than 0.4.0"):
+            load_beside(version)
+    for version in "0.4.0", "0.10.0", "0.30.1", "1.0.0":
+        assert load_beside(version) == version
 
 
 @pytest.mark.parametrize("folder", ["python-oldest", "python"])
@@ -141,3 +158,22 @@ def test_wrong_arguments(connect, options, error, cause):
     "UnknownOutcome"))])
 def test_the_classes_are_where_stored_pickles_name_them(module, name):
     assert pickle.loads(f"cfencedb.{module}\n{name}\n.".encode()) is getattr(fencedb, name)
+
+
+PARAMETERS = """
+import fencedb, inspect, json
+found = {name: getattr(fencedb, name) for name in fencedb.__all__}
+for name, one in list(found.items()):
+    if inspect.isclass(one):
+        found |= {f"{name}.{member}": value for member, value in inspect.getmembers(one)
+                  if member == "__init__" or not member.startswith("_")}
+print(json.dumps({name: list(inspect.signature(one).parameters) if inspect.isfunction(one) else []
+                  for name, one in found.items()}))"""
+
+
+def test_every_name_and_parameter_of_the_last_release_remains():
+    last, today = (json.loads(subprocess.check_output(
+        [sys.executable, "-B", "-c", PARAMETERS], cwd=top / "client/python", timeout=60))
+        for top in (released_build.tree("true"), variant.TOP))
+    assert "min_interval" in last["Session.once"]
+    assert {name: today[name][:len(last[name])] for name in last} == last

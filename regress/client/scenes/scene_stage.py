@@ -15,7 +15,6 @@ from pgserver import DATABASE
 from program import LONGEST, wait_until
 from psycopg.conninfo import conninfo_to_dict
 from sql_edition import APP, SqlServer
-from templates import released_database
 
 # A scene waits for a SHORT lease to expire, and for a STEADY one to be renewed. Otherwise a lease
 # lasts a MINUTE, so that a pause of the machine costs no key.
@@ -267,10 +266,3 @@ def stage_on(server, client, start, name=DATABASE):
     place = "postgresql", server.dsn(dbname=name, **({"user": APP} if sql else {}))
     with contextlib.closing(open_database(place, administrator=True)) as database:
         yield Stage(client, place, database, start)
-
-
-@contextlib.contextmanager
-def stage_of_release(version, server, client, start):
-    """On a new database of a PostgreSQL server, which has that release of Fence."""
-    with released_database(server, version) as name, stage_on(server, client, start, name) as stage:
-        yield stage

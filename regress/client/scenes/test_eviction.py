@@ -122,10 +122,9 @@ def test_a_successor_names_the_session_of_another_role_once_for_each_key(stage, 
 @pytest.mark.long(but="go_pool")
 @WARNS
 @EVICTS
-@pytest.mark.parametrize("client, engine, installed", [
-    ("go_pool", "postgresql", None), ("go_pq", "sql", "0.4.0"),
-    pytest.param("go_pq", "postgresql", "0.4.0", marks=pytest.mark.long),
-    pytest.param("go", "sql", None, marks=pytest.mark.long)])
+@pytest.mark.parametrize("client, engine", [
+    ("go_pool", "postgresql"), ("go_pq", "sql"),
+    pytest.param("go", "sql", marks=pytest.mark.long)])
 def test_go_names_it_although_the_blocked_write_has_exhausted_the_pool(stage, roles, engine,
                                                                        monkeypatch):
     pid, = freeze_in_jobs(stage, roles[0], "k")

@@ -1,11 +1,14 @@
 """How the members of a fleet divide its shards, as docs/guide/fleets.md describes it."""
+import contextlib
 import re
 import time
 
 import pytest
+import variant
 from client.scenes.fleet_stage import (EVERYWHERE, NEVER, ON_POSTGRESQL, Fleet, held_by, moves,
                                        printed, wait_for_signal)
-from client.scenes.scene_stage import ENGINES, STEADY, holds_for, plays
+from client.scenes.scene_stage import ENGINES, STEADY, Stage, holds_for, plays
+from databases import open_database
 from program import wait_until
 
 
@@ -195,3 +198,13 @@ def test_a_lost_reply_or_connection_ends_no_fleet_and_strands_no_shard(stage):
     wait_until(lambda: held_by(a) == [0, 1, 2, 3])  # sooner than a stranded lease would expire
     assert (a.ask("leave"), proxy("unspent")) == ("ok", 0)
     wait_until(lambda: stage.leases() == 0)
+
+
+@plays("sqlite", without={"cpp"})
+def test_a_file_without_fence_is_named(client, engine, start, tmp_path):
+    place = engine, str(tmp_path / "empty.db"), variant.extension()
+    with contextlib.closing(open_database(place)) as database:
+        a = Stage(client, place, database, start, protected=False).actor(late=True)
+        for order in "locate 1 k", "join 1 0 0 idle":
+            _, kind, *words = wait_until(a.send(order).reply)
+            assert kind == "setup" and "fence_install()" in " ".join(words)

@@ -81,11 +81,17 @@ test('a bundle alone says why it lacks its files', () => {
 
 test('only a copy of another version warns', (t) => {
   const { mock } = t.mock.method(process, 'emitWarning', () => {});
-  const same = bundle('same.cjs', ['fencedb']), other = join(dirname(same), 'other.cjs');
-  writeFileSync(other, readFileSync(same, 'utf8').replaceAll(/"\d+\.\d+\.\d+"/g, '"99.0.0"'));
-  for (const path of [same, other]) assert.equal(require(path).fencedb.Session, installed.Session);
-  assert.equal(mock.callCount(), 1);
-  assert.match(mock.calls[0].arguments[0], /^fencedb 99.0.0 .* install only one version/);
+  const same = bundle('same.cjs', ['fencedb']), text = readFileSync(same, 'utf8');
+  const others = ['0.2.0', '99.0.0'].map((version) => {
+    const path = join(dirname(same), `${version}.cjs`);
+    writeFileSync(path, text.replaceAll(/"\d+\.\d+\.\d+"/g, `"${version}"`));
+    return path;
+  });
+  for (const path of [same, ...others]) {
+    assert.equal(require(path).fencedb.Session, installed.Session);
+  }
+  assert.deepEqual(mock.calls.map(({ arguments: [warning] }) =>
+    /^fencedb (\S+) acts as .* install only one version/.exec(warning)?.[1]), ['0.2.0', '99.0.0']);
 });
 
 test('errors keep their names', () => {

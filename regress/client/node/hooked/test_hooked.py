@@ -12,7 +12,6 @@ from commands import run
 from node_modules import generate_prisma, newest_node
 from places import NOT_ON_SQLITE
 from pooler import Pooler
-from release import VERSIONS
 from synchronous import Pair
 
 pytestmark = [pytest.mark.newest, EXPECTED_IN_LOG]
@@ -55,9 +54,7 @@ def assert_passes(node, program, place_address, **variables):
 @pytest.mark.long(but="postgresql")
 @NOT_ON_SQLITE
 @pytest.mark.parametrize("program", [
-    "bundles", "driver", "faults", "jobs", "mixed", "oddities", "pipelined", "written_for_0_6_0",
-    *(pytest.param(f"written_for_{version.replace('.', '_')}", marks=pytest.mark.long)
-      for version in VERSIONS[VERSIONS.index("0.7.0"):])])
+    "bundles", "driver", "faults", "jobs", "mixed", "oddities", "pipelined"])
 def test_program(place, database, node, program):
     Stage(database)
     with Pooler(place.server) as pooler:
