@@ -174,6 +174,6 @@ print(json.dumps({name: list(inspect.signature(one).parameters) if inspect.isfun
 def test_every_name_and_parameter_of_the_last_release_remains():
     last, today = (json.loads(subprocess.check_output(
         [sys.executable, "-B", "-c", PARAMETERS], cwd=top / "client/python", timeout=60))
-        for top in (released_build.tree("true"), variant.TOP))
+        for top in (released_build.tree("mkdir", "-p", "build"), variant.TOP))
     assert "min_interval" in last["Session.once"]
     assert {name: today[name][:len(last[name])] for name in last} == last

@@ -5,8 +5,12 @@ import released_build
 import variant
 from client.scenes import cast
 from client.scenes.fleet_stage import Fleet, held_by
-from client.scenes.scene_stage import ENGINES, EVICTS, SHORT, minimal, plays
+from client.scenes.scene_stage import ENGINES, EVICTS, SHORT
 from program import wait_until
+
+pytestmark = [EVICTS, pytest.mark.parametrize("client, engine", [
+    (client, engine) for client in ("python", "node", "cpp", "go", "java") for engine in ENGINES
+    if engine != "sqlite" or "sqlite" in cast.HAS[client]])]
 
 
 def share_the_work(stage, client_of_a):
@@ -44,25 +48,15 @@ def share_the_work(stage, client_of_a):
         wait_until(lambda: sorted(sum(map(held_by, members), [])) == [0, 1, 2, 3])
 
 
+@pytest.mark.long(but="node-sql")
 @pytest.mark.parametrize("installed", [release.LAST])
-@plays(*ENGINES)
-@minimal
 def test_new_clients_on_the_server_of_the_last_release(stage, monkeypatch):
     if stage.sqlite:
         cast.use_sqlite_library(monkeypatch, released_build.library())
     share_the_work(stage, stage.client)
 
 
-@plays(*ENGINES, without={"cpp"})
-@minimal
+@pytest.mark.long(but="python-postgresql")
 def test_its_clients_on_the_new_server(stage, monkeypatch):
     cast.use_sqlite_library(monkeypatch, variant.extension())
     share_the_work(stage, f"{stage.client}@last")
-
-
-@pytest.mark.long  # It compiles that release's client library.
-@EVICTS
-@pytest.mark.parametrize("client, engine", [("cpp", engine) for engine in ENGINES])
-def test_its_cpp_client_on_the_new_server(stage, monkeypatch):
-    cast.use_sqlite_library(monkeypatch, variant.extension())
-    share_the_work(stage, "cpp@last")

@@ -43,7 +43,7 @@ def test_an_older_fence_is_refused_until_its_upgrade(client, engine, place, data
         assert kind == "setup" and " ".join(words).endswith(TOO_OLD), (order, kind, words)
     assert contents(stage) == before
 
-    succeed(variant.built("client/fence"), "install", "--url",
+    succeed(variant.command(), "install", "--url",
             stage.url(user=INSTALLER) if engine == "sql" else stage.url())
     stage.protect()
     assert [a.ask("acquire k 0"), a.ask("write k a"), a.ask("once j 1 0")] == ["1", "ok", "ran"]
@@ -56,5 +56,5 @@ def test_an_older_fence_is_refused_until_its_upgrade(client, engine, place, data
 def test_the_oldest_fence_that_is_served_needs_no_upgrade(stage):
     a = stage.actor()
 
-    assert [a.ask("acquire k 0"), a.ask("write k a"), a.ask("once j 1 0"),
-            a.ask("job j - 60000 0")] == ["1", "ok", "ran", "skipped"]
+    assert [a.ask("acquire k 0"), a.ask("write k a")] == ["1", "ok"]
+    assert [a.ask("job j - 60000 0"), a.ask("job j - 60000 0")] == ["ran", "skipped"]
