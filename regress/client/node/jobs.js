@@ -75,21 +75,17 @@ test('a job that releases its key is done only if it has finished', async (t) =>
   assert.deepEqual(await tick(key), ['1']);
 });
 
-if (file) test("the application's connection may have a library without steps", async (t) => {
-  const mine = session(t), db = await open(t);
-  const query = (text, values) =>
-    db.prepare(text.replace(/fence_(step|finish)/, 'absent')).all(values);
-  for (const call of ['assertOn', 'finish']) {
-    const key = newKey();
-    const job = (end) => mine.once('app', key, 1, async (owner) => {
-      await owner.transaction(() => {});
-      owner[call](db.exec('BEGIN IMMEDIATE') && query);
-      db.exec(end);
-    });
-    await assert.rejects(job('ROLLBACK'), /tick is not done/);
-    await job('COMMIT');
-    assert.deepEqual(await tick(key), ['1']);
-  }
+if (file) test("an application's connection whose library lacks steps marks no job", async (t) => {
+  const mine = session(t), db = await open(t), key = newKey();
+  const query = (text, values) => db.prepare(text.replace('fence_step', 'absent')).all(values);
+  await assert.rejects(mine.once('app', key, 1, (owner) => {
+    try {
+      owner.assertOn(db.exec('BEGIN IMMEDIATE') && query);
+    } finally {
+      db.exec('ROLLBACK');
+    }
+  }), /SetupError: this connection lacks Fence, or has an older one/);
+  assert.deepEqual(await tick(key), []);
 });
 
 test('transactions that were not awaited count if they end promptly', async (t) => {
