@@ -33,11 +33,13 @@ def share_the_work(stage, client_of_a):
 
     frozen = stage.actor("frozen", SHORT, client_of_a)
     assert frozen.ask("acquire f 0") == "1"
-    late = frozen.send("write f late pause").paused()
+    # On SQLite, an open transaction would keep the whole file locked.
+    late = None if stage.sqlite else frozen.send("write f late pause").paused()
     stage.freeze(frozen)
     assert [a.ask("acquire f -"), a.ask("write f a")] == ["2", "ok"]
     frozen.program.thaw()
-    assert (late.go(), stage.notes("f")) == ("refused", ["a"])
+    assert (late.go() if late else frozen.ask("write f late")) == "refused"
+    assert stage.notes("f") == ["a"]
 
     if stage.has("fleets"):
         a.close()
