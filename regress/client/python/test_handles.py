@@ -147,7 +147,7 @@ async def test_each_tick_runs_once_and_a_long_run_skips_some(open_session, datab
                                                              caplog):
     def wanted_tick(job):
         ownership = job._background.ownership
-        return ownership.job.calls.tick if ownership else 0
+        return ownership.job.tick if ownership else 0
 
     ticks, freed = [], threading.Event()
     work = as_work(lambda _, tick: ticks.append(tick), awaits, freed)
