@@ -5,6 +5,7 @@ import time
 
 import pytest
 import variant
+from client.scenes import cast
 from client.scenes.fleet_stage import (EVERYWHERE, NEVER, ON_POSTGRESQL, Fleet, held_by, moves,
                                        printed, wait_for_signal)
 from client.scenes.scene_stage import ENGINES, STEADY, Stage, holds_for, plays
@@ -200,7 +201,7 @@ def test_a_lost_reply_or_connection_ends_no_fleet_and_strands_no_shard(stage):
     wait_until(lambda: stage.leases() == 0)
 
 
-@plays("sqlite", without={"cpp"})
+@plays("sqlite", without={"cpp", *cast.GO})
 def test_a_file_without_fence_is_named(client, engine, start, tmp_path):
     place = engine, str(tmp_path / "empty.db"), variant.extension()
     with contextlib.closing(open_database(place)) as database:
