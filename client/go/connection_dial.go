@@ -1,4 +1,4 @@
-package fencedb // Finding the primary, and which Fence it has.
+package fencedb // Finding the primary, and checking that it has Fence.
 
 import (
 	"context"
@@ -271,15 +271,16 @@ func (s *Session) inspect(found server) error {
 			return failure(ErrSetup, "a session needs two connections to one database; open a file")
 		}
 	}
-	err := s.findCalls()
+	err := s.checkInstallation()
 	if err == nil {
 		close(s.connected)
 	}
 	return err
 }
 
-// findCalls finds out which release of Fence the database has. Each added one of these functions.
-func (s *Session) findCalls() error {
+// checkInstallation looks for fence_version, which every release has, and for fence_once, which
+// came with 0.4.0. It reads PostgreSQL's catalog, because an older schema may refuse every call.
+func (s *Session) checkInstallation() error {
 	catalog := "(SELECT proname FROM pg_proc WHERE pronamespace = to_regnamespace('fence')) f(name)"
 	advice := "check the database's name; to add Fence, run CREATE EXTENSION fence or" +
 		" `fence install` as a superuser; on a managed server, run `fence install --edition sql`" +
@@ -288,19 +289,17 @@ func (s *Session) findCalls() error {
 		catalog, advice = "pragma_function_list", "load its extension on every connection"
 	}
 	count, err := lookUp[int](s, fmt.Sprintf("SELECT count(DISTINCT name) FROM %s"+
-		" WHERE name IN ('fence_acquire', 'fence_campaign', 'fence_once')", catalog))
+		" WHERE name IN ('fence_version', 'fence_once')", catalog))
 	if err == nil && count == 0 {
-		return failure(ErrSetup, "Fence is not installed in this database, or is older than 0.2; %s",
-			advice)
+		return failure(ErrSetup, "Fence is not installed in this database; %s", advice)
 	}
-	campaigns := count >= 2
-	if campaigns && s.sqlite { // the file may be older than the library
-		campaigns, err = lookUp[bool](s,
-			"SELECT coalesce(json_extract(fence_capabilities(), '$.format') + 0 >= 6, 1)")
+	supported := count == 2
+	if supported && s.sqlite { // The file may be older than the library.
+		supported, err = lookUp[bool](s,
+			"SELECT coalesce(json_extract(fence_capabilities(), '$.format') + 0 >= 7, 1)")
 	}
-	if err == nil {
-		s.campaigns.Store(campaigns)
-		s.jobs.Store(count == 3)
+	if err == nil && !supported {
+		return errTooOld
 	}
 	return err
 }

@@ -51,6 +51,8 @@ var (
 	errNoConnection = failure(ErrConnectionLost, "no connection to the database")
 	errRefusedLogin = failure(ErrConnectionLost, "no connection to the database") // see outlasts
 	errReadOnly     = failure(ErrSetup, "the connection is read-only; connect to the primary")
+	errTooOld       = failure(ErrSetup, "Fence in this database is older than 0.4.0; install the"+
+		" current release, and then run `fence install`")
 )
 
 // joined is an error of this package that errors.Is and errors.As also take for its cause.

@@ -8,7 +8,7 @@ import (
 
 // Locate returns the label of the member that owns the key's shard, or "" if none does. It sends
 // one query, and the caller need not be a member. The error is ErrSetup if the fleet has another
-// number of shards or the database has Fence 0.2, ErrConnectionLost, or that of ctx.
+// number of shards, ErrConnectionLost, or that of ctx.
 func (s *Session) Locate(ctx context.Context, namespace string, shards int,
 	key string) (string, error) {
 	number, err := ShardOf(key, shards)
@@ -43,7 +43,7 @@ type roster struct {
 	server  string         // differs after a restart or a failover
 }
 
-// check returns an error for a bad argument, and then for a database without fence_candidates.
+// check returns an error for a bad argument, and then for a database that cannot be used.
 func (p space) check(ctx context.Context) error {
 	s := p.session
 	if p.shards < 1 || p.shards > 4096 {
@@ -52,11 +52,6 @@ func (p space) check(ctx context.Context) error {
 	_, err := s.request(context.Background(), p.namespace, "", nil)
 	if err == nil {
 		err = s.reach(ctx, nil)
-	}
-	if err == nil && !s.campaigns.Load() { // it may have been upgraded since
-		if err = s.findCalls(); err == nil && !s.campaigns.Load() {
-			err = failure(ErrSetup, "a fleet needs Fence 0.3 or later; upgrade it")
-		}
 	}
 	return err
 }

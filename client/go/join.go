@@ -61,10 +61,9 @@ func WithWarmup(warmup time.Duration) JoinOption { return func(f *Fleet) { f.war
 // If the database is unreachable, Join logs that, and returns a fleet without shards that keeps
 // trying. To start during an outage, the session also needs WithLazyConnect.
 //
-// The error is ErrSetup if the fleet has another number of shards, the database has Fence 0.2, or
-// Citus distributes the database. It is the driver's error if the session's first login is refused.
-// If one of these occurs after Join has returned, Fleet.Wait returns it. The error can also be that
-// of ctx.
+// The error is ErrSetup if the fleet has another number of shards, or Citus distributes the
+// database. It is the driver's error if the session's first login is refused. If one of these
+// occurs after Join has returned, Fleet.Wait returns it. The error can also be that of ctx.
 func (s *Session) Join(ctx context.Context, namespace string, shards int, work ShardWork,
 	options ...JoinOption) (*Fleet, error) {
 	f := &Fleet{space: space{s, namespace, shards}, work: work, interval: fleetInterval(s.lease),

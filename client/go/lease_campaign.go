@@ -46,7 +46,6 @@ type request struct {
 	resumes       bool         // see Owner
 	idle          bool         // it has no work yet that could stall
 	leads         bool         // it is a campaign of Lead
-	inherits      bool         // an earlier waiter has polled with its writer
 	retry         bool         // see WithRetry
 	started       *atomic.Bool // a campaign of this call of Lead, Join or Acquire was answered
 	interval      time.Duration
@@ -176,7 +175,7 @@ func (w *waiter) waitInLine(outer context.Context) (owner *Owner, err error) {
 // leave resigns unless another waiter inherits the place. That also ends a win that no call took.
 func (w *waiter) leave() {
 	if s, q := w.session, w.queue; w.dequeue() {
-		if q.place.polled && s.campaigns.Load() {
+		if q.place.polled {
 			s.undo(resign, w.namespace, w.key, hide(q.place.writer))
 		}
 		s.withdraw(q)
@@ -200,14 +199,10 @@ func (w *waiter) endWith(last outcome) error {
 // pollUntilWon is the part of a queue's first waiter. ctx ends with outer or the session.
 func (w *waiter) pollUntilWon(ctx, outer context.Context) (*Owner, error) {
 	s, q, p := w.session, w.queue, &w.queue.place
-	w.inherits = p.polled
 	for retry := time.Duration(0); ctx.Err() == nil; {
 		last, sent := w.pollForQueue(ctx)
 		switch err := last.err; {
 		case ctx.Err() != nil || s.ctx.Err() != nil:
-			if last.Owned && !s.campaigns.Load() { // the server chose the writer, so none inherits it
-				s.undo(release, w.namespace, w.key, last.Epoch, hide(last.Writer))
-			}
 			<-ctx.Done()
 		case last.skipped() || w.left() <= 0 && !last.Owned:
 			return nil, w.endWith(last)
@@ -224,7 +219,7 @@ func (w *waiter) pollUntilWon(ctx, outer context.Context) (*Owner, error) {
 			}
 			retry = connectPause(retry)
 			w.sleep(ctx, retry-sent.elapsed())
-		case last.Owned && s.campaigns.Load() && sent.elapsed() > renewalInterval(s.lease):
+		case last.Owned && sent.elapsed() > renewalInterval(s.lease):
 			// Too little of the lease may be left, and a repeat renews it.
 		case last.Owned:
 			*p = newPlace()
@@ -298,7 +293,9 @@ func (s *Session) poll(ctx context.Context, r request, writer string,
 	if ctx = (detached{ctx}); r.job != nil {
 		found, err = r.job.poll(ctx, r, writer, waited)
 	} else {
-		found, err = s.pollKey(ctx, r, writer)
+		found, err = s.askStanding(ctx, writer,
+			r.pollStatement("fence.fence_campaign($1, $2, $3, $4, $5)"),
+			r.namespace, r.key, hide(writer), s.lease.Milliseconds(), s.label)
 	}
 	return found, s.withGrantAdvice(err, r.namespace)
 }
@@ -324,15 +321,6 @@ func (r request) pollStatement(call string) string {
 	}
 	return "SELECT answer FROM " + call + " AS answer WHERE CASE WHEN answer->'position' IS NULL" +
 		" THEN true ELSE fence.fence_resign($1, $2, $3) IS NOT NULL END"
-}
-
-func (s *Session) pollKey(ctx context.Context, r request, writer string) (standing, error) {
-	if !s.campaigns.Load() {
-		return s.askStanding(ctx, writer, "SELECT fence.try_fence_acquire($1, $2, $3)",
-			r.namespace, r.key, s.lease.Milliseconds())
-	}
-	return s.askStanding(ctx, writer, r.pollStatement("fence.fence_campaign($1, $2, $3, $4, $5)"),
-		r.namespace, r.key, hide(writer), s.lease.Milliseconds(), s.label)
 }
 
 func (s *Session) askStanding(ctx context.Context, writer, query string,

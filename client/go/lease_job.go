@@ -9,8 +9,7 @@ import (
 )
 
 // WithMinInterval makes Once also skip the job if a successful run began less than this long before
-// the call. The default, 0, is no interval. If the database's Fence is older than 0.4, Once fails
-// with ErrSetup. Acquire and Lead ignore this option.
+// the call. The default, 0, is no interval. Acquire and Lead ignore this option.
 func WithMinInterval(interval time.Duration) Option {
 	return func(r *request) { r.interval = interval }
 }
@@ -115,7 +114,7 @@ func (o *Owner) conclude(ctx context.Context) error {
 	var first error
 	for _, tx := range open {
 		done, err := bounded(detached{ctx}, s, s.deadline, nil,
-			func(ctx context.Context) (bool, error) { return o.job.calls.finish(ctx, o, tx, steps) })
+			func(ctx context.Context) (bool, error) { return o.markOn(ctx, tx, steps) })
 		if done && err == nil {
 			o.outlast(tx)
 			return nil
@@ -138,6 +137,12 @@ func (o *Owner) conclude(ctx context.Context) error {
 	return o.notDone(explicit, err, first, stopped)
 }
 
+// markOn returns false if the database declines the mark because of the steps.
+func (o *Owner) markOn(ctx context.Context, on querier, steps string) (bool, error) {
+	return value[bool](ctx, o.name.session, on, "SELECT fence.fence_finish($1, $2, $3, $4, $5, $6)",
+		o.with(o.job.last.Run, steps)...)
+}
+
 // markOnPool sends the mark even if ctx has ended. Without its mark the job would run again, so
 // after a lost connection it is repeated for one call deadline, while ctx and the ownership last.
 func (o *Owner) markOnPool(ctx context.Context, steps string) (bool, error) {
@@ -145,7 +150,7 @@ func (o *Owner) markOnPool(ctx context.Context, steps string) (bool, error) {
 	mark := func(ctx context.Context) (bool, error) {
 		s.letRenewalFirst()
 		return committed(ctx, s, s.db, func(on querier) (bool, error) {
-			return o.job.calls.finish(ctx, o, on, steps)
+			return o.markOn(ctx, on, steps)
 		})
 	}
 	limited, cancel := context.WithTimeout(ctx, s.deadline)
@@ -213,62 +218,21 @@ func (o *Owner) FinishWith(exec func(query string, values ...any) error) error {
 		err = exec("RELEASE fence_is_open")
 	}
 	if err == nil {
-		query, values = o.job.calls.mark(o)
-		err = exec(o.name.session.dialect(query), revealed(values)...)
+		err = exec(o.name.session.dialect("SELECT fence.fence_finish($1, $2, $3, $4, $5)"),
+			revealed(o.with(o.job.last.Run))...)
 	}
 	return o.noted(FromDriver(err))
 }
 
-// jobCalls are fence_once, fence_step and fence_finish, or what stands for them on an older Fence.
-type jobCalls interface {
-	once(ctx context.Context, r request, writer string, waited time.Duration) (standing, error)
-	step(ctx context.Context, o *Owner, tx transaction, steps string) (string, error)
-	finish(ctx context.Context, o *Owner, on querier, steps string) (bool, error)
-	// mark returns the statement that finishes without steps.
-	mark(o *Owner) (query string, values []any)
-}
-
-type currentCalls struct{}
-
-func (currentCalls) once(ctx context.Context, r request, writer string,
-	waited time.Duration) (standing, error) {
+func (j *job) poll(ctx context.Context, r request, writer string,
+	waited time.Duration) (_ standing, err error) {
 	s, interval := r.session, r.interval.Milliseconds()
 	if interval == 0 && r.interval > 0 {
 		interval = 1
 	}
-	return s.askStanding(ctx, writer,
+	j.last, err = s.askStanding(ctx, writer,
 		r.pollStatement("fence.fence_once($1, $2, $3, $4, $5, $6, $7, $8)"),
-		r.namespace, r.key, hide(writer), r.job.tick, interval, s.lease.Milliseconds(), s.label,
+		r.namespace, r.key, hide(writer), j.tick, interval, s.lease.Milliseconds(), s.label,
 		waited.Milliseconds())
-}
-
-func (currentCalls) step(ctx context.Context, o *Owner, tx transaction,
-	steps string) (string, error) {
-	return tx.text(ctx, "SELECT fence.fence_step($1, $2, $3, $4, $5)", o.with(steps)...)
-}
-
-func (currentCalls) finish(ctx context.Context, o *Owner, on querier, steps string) (bool, error) {
-	return value[bool](ctx, o.name.session, on, "SELECT fence.fence_finish($1, $2, $3, $4, $5, $6)",
-		o.with(o.job.last.Run, steps)...)
-}
-
-func (currentCalls) mark(o *Owner) (string, []any) {
-	return "SELECT fence.fence_finish($1, $2, $3, $4, $5)", o.with(o.job.last.Run)
-}
-
-func (j *job) poll(ctx context.Context, r request, writer string,
-	waited time.Duration) (_ standing, err error) {
-	if s := r.session; j.calls == nil {
-		if !s.jobs.Load() || !s.campaigns.Load() { // it may have been upgraded since
-			if err = s.findCalls(); err != nil {
-				s.suspect(err)
-				return standing{}, err
-			}
-		}
-		if j.calls = (currentCalls{}); !s.jobs.Load() {
-			j.calls = &olderCalls{inLine: r.inherits && s.campaigns.Load()}
-		}
-	}
-	j.last, err = j.calls.once(ctx, r, writer, waited)
 	return j.last, err
 }

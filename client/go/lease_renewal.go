@@ -139,31 +139,30 @@ func (s *Session) renewBatch(conn *sql.Conn, due []*Owner) (rest []*Owner, err e
 		})
 	}
 
-	codes, sent, together := map[int]string{}, now(), s.campaigns.Load()
-	if together {
-		var list []map[string]any
-		for _, o := range due {
-			list = append(list, map[string]any{"namespace": o.name.namespace, "key": o.name.key,
-				"epoch": o.epoch, "writer": o.writer()})
-		}
-		var refused []struct {
-			Index int
-			Code  string
-		}
-		text, _ := json.Marshal(list)
-		if text, err = call("SELECT fence.fence_renew_many($1, $2)", hide(string(text))); err == nil {
-			err = json.Unmarshal(text, &refused)
-		}
-		if err != nil {
-			return due, err
-		}
-		for _, one := range refused {
-			codes[one.Index] = one.Code
-		}
+	var list []map[string]any
+	for _, o := range due {
+		list = append(list, map[string]any{"namespace": o.name.namespace, "key": o.name.key,
+			"epoch": o.epoch, "writer": o.writer()})
+	}
+	var refused []struct {
+		Index int
+		Code  string
+	}
+	text, _ := json.Marshal(list)
+	sent := now()
+	if text, err = call("SELECT fence.fence_renew_many($1, $2)", hide(string(text))); err == nil {
+		err = json.Unmarshal(text, &refused)
+	}
+	if err != nil {
+		return due, err
+	}
+	codes := map[int]string{}
+	for _, one := range refused {
+		codes[one.Index] = one.Code
 	}
 	for index, o := range due {
 		var refusal error
-		if code := codes[index]; !together || code == "ZF012" { // under Citus, another node's key
+		if code := codes[index]; code == "ZF012" { // under Citus, another node's key
 			_, refusal = call(renew, o.with()...)
 		} else if code != "" {
 			message := code + " the renewal was refused"

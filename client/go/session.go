@@ -41,8 +41,6 @@ type Session struct {
 
 	server
 	connected chan struct{} // closed when server is known
-	campaigns atomic.Bool   // false for a database of Fence 0.2.0
-	jobs      atomic.Bool   // false before Fence 0.4.0
 	route     route
 	late      lateDials
 	outage    outage
@@ -87,8 +85,9 @@ func WithLabel(label string) SessionOption { return func(s *Session) { s.label =
 func WithLazyConnect() SessionOption { return func(s *Session) { s.lazy = true } }
 
 // NewSession connects, and starts renewing in the background. ctx limits only this call. The error
-// is ErrSetup if the database has no Fence or is read-only, or after SetMaxOpenConns(1). It cannot
-// see the size of a pgxpool, so with one that is too small, a later call times out and names it.
+// is ErrSetup if the database has no Fence, has one older than 0.4.0 or is read-only, or after
+// SetMaxOpenConns(1). It cannot see the size of a pgxpool, so with one that is too small, a later
+// call times out and names it.
 func NewSession(ctx context.Context, db *sql.DB, options ...SessionOption) (*Session, error) {
 	host, _ := os.Hostname()
 	s := &Session{db: db, lease: 30 * time.Second, label: fmt.Sprintf("%s:%d", host, os.Getpid()),

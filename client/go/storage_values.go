@@ -66,7 +66,8 @@ func (o *Owner) get(ctx context.Context, tx *sql.Tx, name string) ([]byte, bool,
 	if err := checkValueName(name); err != nil {
 		return nil, false, err
 	}
-	s, query := o.name.session, "SELECT (SELECT value"+ofValue+")"
+	s, query := o.name.session, "SELECT (SELECT value FROM fence.fenced_values"+
+		" WHERE namespace = $1 AND key = $2 AND name = $3)"
 	if !s.sqlite {
 		// A standby raises 25006 for this. The check cannot do that for it, because a pooler may
 		// send the two statements to different servers.

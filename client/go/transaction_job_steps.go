@@ -11,10 +11,9 @@ import (
 // job is one call of Once. It collects the steps from which the database decides whether the run
 // is done.
 type job struct {
-	tick  sql.NullInt64
-	calls jobCalls // chosen at the first poll, so an upgrade does not disturb the run
-	last  standing // the answer to the last poll
-	own   sync.Map // the transactions of Transact that are open
+	tick sql.NullInt64
+	last standing // the answer to the last poll
+	own  sync.Map // the transactions of Transact that are open
 
 	mu       sync.Mutex
 	steps    map[string]*sql.Tx // with the application's transaction, if a step was taken in one
@@ -55,7 +54,7 @@ func (j *job) step(ctx context.Context, o *Owner, tx transaction) error {
 	j.mu.Lock()
 	sent, theirs := j.list(), j.theirs(tx.standard())
 	j.mu.Unlock()
-	answer, err := j.calls.step(ctx, o, tx, sent)
+	answer, err := tx.text(ctx, "SELECT fence.fence_step($1, $2, $3, $4, $5)", o.with(sent)...)
 	if err != nil {
 		return err
 	} else if ctx.Err() != nil { // the caller has given up, and may have made another attempt

@@ -3,12 +3,11 @@ import functools
 import itertools
 
 import pytest
-import release
 import readme_leader
 import sources
 import transcript
 import variant
-from client.scenes.scene_stage import Stage, holds_for, stage_of_release
+from client.scenes.scene_stage import Stage, holds_for
 from commands import succeed
 from databases import one
 from go_programs import DEBIANS_GO, application, go, go_program, newest_go, newest_program
@@ -81,29 +80,6 @@ def test_attempts_to_connect_that_hang(run_tests, monkeypatch):
 def test_no_claim_after_a_release_in_a_transaction(run_tests):
     program = api_tests("debian")  # whose client a mutant can replace
     assert "--- PASS: TestNoClaim" in run_tests(program, "pgx", "-test.run=TestNoClaim")
-
-
-@pytest.mark.parametrize("engine", ["postgresql", "sql"])
-@pytest.mark.parametrize("installed, folder", [
-    *(pytest.param(*one.values, "api", id=one.values[0], marks=one.marks)
-      for one in release.marked(release.VERSIONS[2:])),
-    pytest.param("0.6.0", "native", marks=pytest.mark.long)])
-def test_a_program_for_a_release_on_its_server(run_tests, installed, folder):
-    program = newest_program(folder, "test", "-c", "-vet=off")
-    test = f"TestWrittenFor{installed.replace('.', '')}"
-    assert f"--- PASS: {test}" in run_tests(program, "pgx", f"-test.run={test}")
-
-
-@pytest.mark.parametrize("engine", ["postgresql"])
-def test_an_upgrade_spares_a_run_and_serves_the_next(place_server, start):
-    with stage_of_release("0.2.0", place_server, "go", start) as stage:
-        actor = stage.actor(lease=60000)
-        assert actor.ask("job j - 1000 0") == "setup"
-        run = actor.send("job k 1 - 0 own[ insert:o ] pause own[ insert:o ]").paused()
-        stage.database.rows("ALTER EXTENSION fence UPDATE")
-
-        assert [actor.ask("job j - 1000 0"), run.go(), actor.ask("job k 1 - 0")] == [
-            "ran", "ran", "skipped"]
 
 
 @pytest.mark.parametrize("engine", ["postgresql"])

@@ -75,12 +75,6 @@ def test_pgx_5(address, engine):
 
 
 @ON_POSTGRESQL
-@pytest.mark.parametrize("installed", ["0.3.0"])
-def test_a_job_on_a_server_without_fence_step(address):
-    assert run_tests(address, "-test.run=TestAJob") == 3
-
-
-@ON_POSTGRESQL
 def test_pgx_4_on_go_1_19(address, database):
     program = go_program("native/_pgx4", "pgx4", "build")
     assert [succeed(program, address).strip() for _ in range(2)] == ["true <nil>", "false <nil>"]

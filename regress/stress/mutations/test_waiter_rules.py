@@ -4,7 +4,8 @@ from stress.mutations.patched_client import assert_in_gate, assert_noticed
 
 # a part of the scene's name: the file, what stands there, and what is put in its place
 RULES = {
-    "inherits_the_place": ("lease_campaign.go", "w.inherits = p.polled", "*p = newPlace()"),
+    "inherits_the_place": ("lease_campaign.go", "&w.queue.place\n",
+                           "&w.queue.place\n\t*p = newPlace()\n"),
     "as_one_call": ("lease_campaign.go", "q.started = true", ""),
     "without_an_outcome": ("lease_waiters.go", "\t\t\tawait(ctx, w.woken)", "return &outcome{}"),
     "during_a_poll": ("lease_campaign.go", "q.started = true", "w.forgetWake()"),

@@ -33,6 +33,14 @@ final class Campaign {
       "(SELECT answer FROM %s AS answer WHERE CASE WHEN answer->'position' IS NULL THEN true"
           + (" ELSE fence.fence_resign(" + WHO + ") IS NOT NULL END)");
 
+  /**
+   * The call of fence_once never runs. It makes every poll fail on a Fence that is older than 0.4.0,
+   * which lacks that function, so the check costs no round trip.
+   */
+  private static final String POLL =
+      "SELECT * FROM pg_catalog.jsonb_each_text(%s)"
+          + " WHERE true OR fence.fence_once(NULL, NULL, NULL) IS NULL";
+
   /** Ends when no call is left, and the first attempt to resign has been made. */
   final CompletableFuture<Boolean> ended = new CompletableFuture<>();
 
@@ -168,9 +176,8 @@ final class Campaign {
       call = TRY.formatted(call);
       values.addAll(who);
     }
-    String members = "SELECT * FROM pg_catalog.jsonb_each_text(" + call + ")";
     try {
-      Answer answer = session.calls.query(deadline, members, values.toArray());
+      Answer answer = session.calls.query(deadline, POLL.formatted(call), values.toArray());
       synchronized (session.waiters) {
         answered = true;
         placed = !isTry || answer.is("owned");

@@ -32,6 +32,10 @@ final class Channel {
     }
   }
 
+  private static final String FUNCTIONS =
+      "SELECT proname, 'true' FROM pg_catalog.pg_proc"
+          + " WHERE pronamespace = pg_catalog.to_regnamespace('fence')";
+
   private final ScheduledThreadPoolExecutor thread;
   private final Dialer dialer;
   private final Log log;
@@ -130,10 +134,9 @@ final class Channel {
         silentAt = isNew ? Clock.now() : silentAt;
         throw silence(deadline, e);
       }
-      if (usable && "42501".equals(Errors.state(e)) && arguments[0] instanceof String namespace) {
-        try { // Behind a pooler, the role may differ from the login.
-          Answer who = execute(open, "SELECT 'role', current_user::text", new Object[0]);
-          throw Errors.denied(e, String.valueOf(who.values().get("role")), namespace);
+      if (usable) {
+        try {
+          throw explain(open, e, arguments);
         } catch (SQLException unanswerable) {
           usable = false;
         }
@@ -146,6 +149,25 @@ final class Channel {
         Threads.background(() -> Dialer.close(open));
       }
     }
+  }
+
+  /** Translates a query's error, and asks the database for what its remedy depends on. */
+  private FenceException explain(Connection open, Exception error, @Nullable Object[] arguments)
+      throws SQLException {
+    String state = Errors.state(error);
+    if ("42501".equals(state) && arguments[0] instanceof String namespace) {
+      // Behind a pooler, the role may differ from the login.
+      Answer who = execute(open, "SELECT 'role', current_user::text", new Object[0]);
+      return Errors.denied(error, String.valueOf(who.values().get("role")), namespace);
+    }
+    if ("3F000".equals(state) || "42883".equals(state)) {
+      // Every release has fence_version, and fence_once came with 0.4.0.
+      Answer functions = execute(open, FUNCTIONS, new Object[0]);
+      if (!functions.is("fence_once")) {
+        return functions.is("fence_version") ? Errors.tooOld(error) : Errors.notInstalled(error);
+      }
+    }
+    return Errors.translate(error);
   }
 
   /** Takes one round trip, whatever the default isolation level is. */

@@ -108,18 +108,28 @@ final class Errors {
     }
     return switch (Objects.toString(state, "")) {
       case "ZF016", "ZF017" -> new Contended(message, state, error);
-      case "3F000", "42883" ->
-          new FenceException(
-              "Fence is not installed in this database, or is too old; check the database's name;"
-                  + " to add Fence, run CREATE EXTENSION fence or `fence install` as a superuser;"
-                  + " on a managed server, run `fence install --edition sql` or Fence.install: "
-                  + message,
-              state,
-              error);
       case "42501" ->
           new FenceException(message + "; the role may need fence_grant_writer", state, error);
       default -> new FenceException(message, state, error);
     };
+  }
+
+  static FenceException notInstalled(Throwable error) {
+    return new FenceException(
+        "Fence is not installed in this database; check the database's name; to add Fence, run"
+            + " CREATE EXTENSION fence or `fence install` as a superuser; on a managed server, run"
+            + " `fence install --edition sql` or Fence.install: "
+            + describe(error),
+        state(error),
+        error);
+  }
+
+  static FenceException tooOld(Throwable error) {
+    return new FenceException(
+        "Fence in this database is older than 0.4.0; install the current release, and then run"
+            + " `fence install`",
+        state(error),
+        error);
   }
 
   static FenceException denied(Throwable error, String role, String namespace) {
