@@ -16,7 +16,7 @@ var (
 	ErrContended = errors.New("contended")
 	// ErrConflict means that the log has another entry at this idx.
 	ErrConflict = errors.New("conflict")
-	// ErrSetup means that Fence is missing or misconfigured. The message says what to do.
+	// ErrSetup means that Fence is missing, too old or misconfigured. The message says what to do.
 	ErrSetup = errors.New("not set up")
 	// ErrConnectionLost means that the database did not answer, and that nothing was stored.
 	ErrConnectionLost = errors.New("connection lost")

@@ -251,6 +251,7 @@ func TestADatabaseWithoutFenceSaysWhatToDo(t *testing.T) {
 	}
 	defer db.Close()
 	_, err := fencedb.NewSession(ctx, db)
+	s.says(err, "Fence is not installed")
 	if s.is(err, fencedb.ErrSetup); sqlite {
 		return
 	}

@@ -109,6 +109,24 @@ func TestAnEvictionIsARefusal(t *testing.T) {
 	}
 }
 
+func TestExplainChangesAnotherErrorOnlyAfterALoss(t *testing.T) {
+	s := open(t, fencedb.WithLease(time.Hour))
+	owner, other := s.acquire(), errors.New("the query failed")
+	s.equal([]any{owner.Explain(ctx, nil), owner.Explain(ctx, other) == other}, []any{nil, true})
+	s.supersede(owner)
+	s.is(owner.Explain(ctx, other), fencedb.ErrRefused)
+}
+
+func TestAnErrorHasTheServersHint(t *testing.T) {
+	if sqlite {
+		t.Skip("its message includes the hint")
+	}
+	s := open(t)
+	_, err := s.db.Exec("DO $$ BEGIN RAISE SQLSTATE 'ZF016' USING HINT = 'Wait longer.'; END $$")
+	s.is(fencedb.FromDriver(err), fencedb.ErrContended)
+	s.says(fencedb.FromDriver(err), "; hint: Wait longer.")
+}
+
 // leadsAgain tells whether Lead begins a second term after this work.
 func (s scene) leadsAgain(first fencedb.Work) bool {
 	terms := 0

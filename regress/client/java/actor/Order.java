@@ -64,9 +64,11 @@ record Order(String id, String verb, List<String> words, CompletableFuture<Boole
           case "Contended" -> "contended";
           case "Unavailable" -> "connection_lost";
           default ->
-              "08007".equals(error.code())
-                  ? "unknown_outcome"
-                  : error.getCause() instanceof InterruptedException ? "cancelled" : "other";
+              switch (Objects.toString(error.code(), "")) {
+                case "08007" -> "unknown_outcome";
+                case "3F000", "42883" -> "setup";
+                default -> error.getCause() instanceof InterruptedException ? "cancelled" : "other";
+              };
         };
     tell(
         "error "

@@ -126,6 +126,7 @@ final class LeaseCases extends Handler {
                   ":" + ProcessHandle.current().pid(),
                   () -> key.waitFor(HOUR).once(1, job -> {}));
           same(true, ((Contended) busy).isHeldByCaller());
+          same(false, ((Contended) busy).isFailoverWait());
         });
   }
 
@@ -354,6 +355,22 @@ final class LeaseCases extends Handler {
     fails(bad, "maxHold", () -> key.maxHold(Duration.ZERO));
     fails(bad, "minInterval", () -> key.once(Duration.ZERO, owner -> {}));
     same(false, fence.session.dialer.hasConnected());
+  }
+
+  void installWhereFenceIsMissing() throws SQLException {
+    installAfter("Fence is not installed in this database; check the database's name");
+  }
+
+  void installWhereFenceIsTooOld() throws SQLException {
+    installAfter("Fence in this database is older than 0.4.0");
+  }
+
+  private void installAfter(String refusal) throws SQLException {
+    fails(FenceException.class, refusal, () -> key.acquire(owner -> {}));
+    try (Connection connection = connect()) {
+      Fence.install(connection);
+    }
+    same(true, key.once(1, owner -> {}));
   }
 
   /** Logs what a tracer can print: each call's arguments, and the driver's statement. */

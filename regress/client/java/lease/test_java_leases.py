@@ -7,6 +7,8 @@ import pytest
 import variant
 from java_programs import java_command, jdbc_url, jdk_tool
 from program import LONGEST, Program
+from sql_edition import INSTALLER, SqlServer
+from templates import released_database
 
 SOURCE = Path(__file__).with_name("LeaseCases.java")
 TICKS = variant.TOP / "regress/conformance/vectors/ticks.json"
@@ -28,3 +30,14 @@ def test_case(jvm, place, case):
     jvm.order(f"{case} {jdbc_url(place[1])}")
 
     assert jvm.answer(6 * LONGEST) == "ok"
+
+
+@pytest.mark.parametrize("problem", ["Missing", "TooOld"])
+def test_a_refused_session_works_after_the_clients_own_install(
+        jvm: Program, sql_server: SqlServer, problem: str) -> None:
+    with (sql_server.database(install=False) if problem == "Missing" else
+          released_database(sql_server, "0.3.0")) as name:
+        url = jdbc_url(sql_server.dsn(user=INSTALLER, dbname=name))
+        jvm.order(f"installWhereFenceIs{problem} {url}")
+
+        assert jvm.answer(6 * LONGEST) == "ok"

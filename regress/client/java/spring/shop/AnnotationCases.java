@@ -134,7 +134,8 @@ final class AnnotationCases extends Cases {
   void aFailoverWaitSkipsNothing() {
     Admin.duringFailoverWait(
         () -> {
-          assertThatThrownBy(billing::scheduled).isInstanceOf(Contended.class);
+          assertThatThrownBy(billing::scheduled)
+              .isInstanceOfSatisfying(Contended.class, e -> assertThat(e.isFailoverWait()).isTrue());
           assertThatThrownBy(() -> billing.job("new", () -> {})).isInstanceOf(Contended.class);
         });
   }

@@ -283,7 +283,7 @@ final class CheckCases extends Cases {
           });
       proxy().run(count, this);
       self.run(hashCode(), new int[i][i]);
-      // The check of every release lets this call start, although it escapes the proxy.
+      // The check lets this call start, although it escapes the proxy.
       Base copy = this;
       if (i < 0) {
         copy.run(1, this);

@@ -285,7 +285,11 @@ final class JobCases extends Cases {
           LocalDate.ofEpochDay(day),
           () -> jdbc.update("INSERT INTO invoice VALUES (?)", "day " + day));
     }
-    assertThat(Admin.stored()).containsExactly("day 0", "day 1");
+    for (int second : List.of(86400, 86401)) { // A date counts as its midnight.
+      waitForRelease();
+      jobs.on(second, () -> jdbc.update("INSERT INTO invoice VALUES (?)", "second " + second));
+    }
+    assertThat(Admin.stored()).containsExactly("day 0", "day 1", "second 86401");
     assertThatThrownBy(() -> jobs.on("today", () -> {}))
         .hasMessageEndingWith("not java.lang.String");
     assertThatThrownBy(() -> jobs.on(null, () -> {})).hasMessageEndingWith("not null");

@@ -34,8 +34,8 @@ final class Campaign {
           + (" ELSE fence.fence_resign(" + WHO + ") IS NOT NULL END)");
 
   /**
-   * The call of fence_once never runs. It makes every poll fail on a Fence that is older than 0.4.0,
-   * which lacks that function, so the check costs no round trip.
+   * The call of fence_once never runs. A Fence older than 0.4.0 lacks that function, so there every
+   * poll fails before it writes, and the check costs no round trip.
    */
   private static final String POLL =
       "SELECT * FROM pg_catalog.jsonb_each_text(%s)"
