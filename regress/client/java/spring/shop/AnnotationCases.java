@@ -135,7 +135,8 @@ final class AnnotationCases extends Cases {
     Admin.duringFailoverWait(
         () -> {
           assertThatThrownBy(billing::scheduled)
-              .isInstanceOfSatisfying(Contended.class, e -> assertThat(e.isFailoverWait()).isTrue());
+              .isInstanceOfSatisfying(
+                  Contended.class, e -> assertThat(e.isFailoverWait()).isTrue());
           assertThatThrownBy(() -> billing.job("new", () -> {})).isInstanceOf(Contended.class);
         });
   }
