@@ -37,9 +37,8 @@ final class Campaign {
    * The call of fence_once never runs. A Fence older than 0.4.0 lacks that function, so there every
    * poll fails before it writes, and the check costs no round trip.
    */
-  private static final String POLL =
-      "SELECT * FROM pg_catalog.jsonb_each_text(%s)"
-          + " WHERE true OR fence.fence_once(NULL, NULL, NULL) IS NULL";
+  private static final String UNLESS_TOO_OLD =
+      " WHERE true OR fence.fence_once(NULL, NULL, NULL) IS NULL";
 
   /** Ends when no call is left, and the first attempt to resign has been made. */
   final CompletableFuture<Boolean> ended = new CompletableFuture<>();
@@ -176,8 +175,9 @@ final class Campaign {
       call = TRY.formatted(call);
       values.addAll(who);
     }
+    String members = "SELECT * FROM pg_catalog.jsonb_each_text(" + call + ")" + UNLESS_TOO_OLD;
     try {
-      Answer answer = session.calls.query(deadline, POLL.formatted(call), values.toArray());
+      Answer answer = session.calls.query(deadline, members, values.toArray());
       synchronized (session.waiters) {
         answered = true;
         placed = !isTry || answer.is("owned");
