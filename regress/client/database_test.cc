@@ -13,6 +13,8 @@ using Databases = Scene;
 ON_BOTH(Databases);
 using Server = Scene;
 ON(Server, Engine::postgresql);
+using File = Scene;
+ON(File, Engine::sqlite);
 
 std::string message_of(const Action& action) {
   try {
@@ -48,6 +50,19 @@ TEST_P(Databases, RequiredFailsAtOpenAndNamesWhatToChange) {
   EXPECT_PRED_FORMAT2(testing::IsSubstring, "fence install",
                       message_of([&] { Database::open(bare, Fencing::required); }));
   EXPECT_EQ(OUTCOME(Database::open(bare, Fencing::unfenced)), "ok");
+}
+
+TEST_P(File, OldFormatIsRefusedUntilOptionsInstallUpgradesIt) {
+  const std::string old = make_empty();
+  std::filesystem::copy_file("regress/sqlite/fixtures/0.3.0.db", old.substr(old.find(':') + 1),
+                             std::filesystem::copy_options::overwrite_existing);
+  for (const Fencing fencing : {Fencing::required, Fencing::unfenced}) {
+    EXPECT_PRED_FORMAT2(testing::IsSubstring, "Fence in this database is older than 0.4.0;",
+                        message_of([&] { Database::open(old, fencing); }));
+  }
+  Options installing;
+  installing.install = true;
+  EXPECT_EQ(OUTCOME(Database::open(old, Fencing::required, installing)), "ok");
 }
 
 TEST_P(Databases, UnfencedWritesOnlyWhereTheNamespaceAllowsIt) {

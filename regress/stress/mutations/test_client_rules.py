@@ -14,6 +14,7 @@ TOP = Path(__file__).resolve().parents[3]
 # rule: (file of client/src, what stands there, what is put in its place, the test)
 RULES = {
     "required can fence": ("database", "require_ability(pool, terms);", "", "RequiredFails"),
+    "old Fence is refused": ("database", "if (is_old) {", "if (false) {", "OldFormatIsRefused"),
     "refusal latches": ("log_state", "set_latch(refusal); require_open();", "throw;", "RefusedAppend"),
     "latch sends nothing": ("log_state", "require_open(); step();", "step();", "RefusedCommit"),
     "first reason stays": ("log_state", "if (latch_) { return; }", "", "RefusedOpen"),
