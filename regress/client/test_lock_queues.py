@@ -5,7 +5,6 @@ import sys
 import time
 
 import pytest
-import release
 import variant
 from lock_queues import EACH_EDITION, JOB, PROTECT, PURGE, STILL_WAITING, SWEEP, Change, installed
 from pgserver import TOP
@@ -53,7 +52,7 @@ def db(server, edition, version):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("edition, version", [("sql", release.LAST)])
+@pytest.mark.parametrize("edition, version", [("sql", "0.5.0")])
 def test_the_command_says_to_repeat_the_upgrade(db):
     command = [variant.command(), "install", "--edition", "sql", "--url",
                db.server.url(user=db.installer, dbname=db.database)]
@@ -65,7 +64,7 @@ def test_the_command_says_to_repeat_the_upgrade(db):
 
 @pytest.mark.long
 @EACH_EDITION
-@pytest.mark.parametrize("removal, version", [(SWEEP, None), (PURGE, None), (None, release.LAST)],
+@pytest.mark.parametrize("removal, version", [(SWEEP, None), (PURGE, None), (None, "0.5.0")],
                          ids=["sweep", "purge", "upgrade"])
 def test_members_keep_their_keys_and_their_connections(db, removal):
     db.leave_old_key()
