@@ -78,7 +78,7 @@ REFUSED = [
     ("42501", "SELECT fence.fence_grant_writer('app', 'n')"),
     ("42501", "DELETE FROM fence_internal.assertion"),
     ("42501", "SELECT FROM fence_internal.record FOR SHARE"),
-    ("42501", "SELECT fence_internal.take(ROW('n', {key}, 9, ''), '')"),
+    ("42501", "SELECT fence_internal.take_key(ROW('n', {key}, 9, ''), NULL, '')"),
     ("42501", "SELECT fence_internal.add_history(NULL)"),
     ("42501", "SELECT FROM fence_internal.kept_history"),
     ("42501", "SELECT fence_internal.register('job')"),
