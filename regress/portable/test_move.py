@@ -226,8 +226,8 @@ def test_a_refusal_changes_nothing(old, server):
     old.execute(INSTALLER, "ALTER TABLE part ALTER b DROP NOT NULL")
     assert_refused(old, ["ZF012", "cannot protect table public.part: key column b"])
     old.execute(INSTALLER, "CREATE OR REPLACE FUNCTION fence.fence_version() RETURNS text"
-                           " RETURN '0.10.0'")
-    assert_refused(old, ["ZF012", "does not know version 0.10.0"])
+                           " RETURN '0.99.0'")
+    assert_refused(old, ["ZF012", "does not know version 0.99.0"])
     with new_database(server, install=False) as empty:
         assert_refused(empty, ["ZF012", "does not have the SQL edition"])
 
