@@ -50,7 +50,7 @@ class SqlStage(Stage):
         for role in INSTALLER, APP:
             if not self.value("SELECT to_regrole(%s)", role):
                 self.sql(f"CREATE ROLE {role} LOGIN")
-        self.sql(f"GRANT pg_signal_backend, pg_read_all_stats TO {INSTALLER};"
+        self.sql(f"GRANT pg_signal_backend, pg_monitor TO {INSTALLER};"
                  f" ALTER DATABASE {self.database} OWNER TO {INSTALLER}")
         self.sql(f"SET synchronous_commit = off; SET SESSION AUTHORIZATION {INSTALLER}")
         self.sql(self.script().read_text())

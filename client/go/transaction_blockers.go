@@ -97,7 +97,7 @@ func (o *Owner) logBlocker(pid int, installer string) {
 	remedy := fmt.Sprintf("if it is paused, run SELECT pg_terminate_backend(%d) as its role", pid)
 	if installer != "" {
 		remedy += "; to let Fence do that, have all owners log in as one role, or" +
-			" GRANT pg_signal_backend, pg_read_all_stats TO " + installer +
+			" GRANT pg_signal_backend, pg_monitor TO " + installer +
 			"; docs/operations/managed.md lists other causes, such as a COPY that may be alive"
 	}
 	if isNew(message) {

@@ -14,6 +14,10 @@ const Reason bad_key_lease_ms = {
 const Reason bad_lock_lease_ms = {
     Code::out_of_range, "lease_ms must be an integer from 100 to 86400000",
     "pass the longest time in milliseconds that the transaction needs, or leave it out for 30 s"};
+const Reason lock_outside = {
+    Code::configuration,
+    "cannot lock %k outside a transaction block, because the lock would end with this statement",
+    "run BEGIN before the lock, and COMMIT after the reads and writes that it protects"};
 const Reason bad_lease_wait_ms = {
     Code::out_of_range, "wait_ms must be an integer from 0 to 86400000",
     "pass the longest time to wait in milliseconds, or 0 for no wait"};

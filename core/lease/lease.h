@@ -93,6 +93,7 @@ namespace reasons {
 extern const Reason bad_key_lease_ms;
 extern const Reason bad_lock_lease_ms;
 extern const Reason bad_lease_wait_ms;
+extern const Reason lock_outside;
 }  // namespace reasons
 
 }  // namespace fence

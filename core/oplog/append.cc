@@ -22,6 +22,11 @@ const Reason below_trim = {Code::index_conflict, "idx %n of %k has been trimmed"
 const Reason not_the_last = {Code::index_conflict,
                              "log of %k ends at idx %n, which does not match expected_last",
                              "read the entries after expected_last before you append again"};
+const Reason resent_beside_writes = {
+    Code::index_conflict,
+    "idx %n of %k was already stored, so this transaction would repeat its other writes",
+    "treat the transaction as done, or call fenced_append_many and skip the other writes if it "
+    "returns 0"};
 }  // namespace reasons
 
 int64_t trimmed_after(int64_t through, const LogEnd& end) noexcept {

@@ -59,6 +59,7 @@ extern const Reason other_bytes;
 extern const Reason other_epoch;
 extern const Reason below_trim;
 extern const Reason not_the_last;
+extern const Reason resent_beside_writes;
 }  // namespace reasons
 
 // The two halves of a batch, read in step without copying: a JSON array of idx and framed payloads.

@@ -192,6 +192,28 @@ def test_a_server_that_refuses_to_identify_itself(source, target):
     assert target.ask(APP, claim("o-1", 8, A)) == 13
 
 
+def test_another_instance_of_aurora_is_a_failover():
+    """Aurora refuses the WAL functions, and has a function that names the instance."""
+    with SqlServer(conf={"aurora.instance": "first"}) as server, \
+            new_database(server, install=False) as database:
+        database.execute(SUPERUSER, """REVOKE EXECUTE ON FUNCTION pg_current_wal_lsn FROM PUBLIC;
+            CREATE FUNCTION pg_catalog.aurora_db_instance_identifier() RETURNS text
+            RETURN current_setting('aurora.instance')""")
+        server.install(database.name)
+        assert database.fill().findings() == []
+        assert database.ask(APP, append("o-1", 7, A, 13)) == 13
+        with database.connect(APP) as db, db.transaction(force_rollback=True):
+            lost = int(outcome(db, acquire("new"))["epoch"])
+
+        server.conf(aurora__instance="second")
+        assert database.ask(APP, append("o-1", 7, A, 14)) == "ZF007"
+        assert database.ask(APP, acquire("new", MINUTE))["code"] == "ZF016"
+        database.execute(INSTALLER, "SELECT fence_lineage_accept()")
+        assert database.ask(APP, append("o-1", 7, A, 14)) == "ZF007"
+        assert int(database.ask(APP, acquire("new", MINUTE))["epoch"]) > lost
+        assert database.ask(APP, claim("o-1", 8, B)) == 13
+
+
 def test_a_declared_restore_ends_every_claim(sql_server):
     with new_database(sql_server) as database, database.fill().connect(APP) as paused, \
             database.connect(APP) as db:

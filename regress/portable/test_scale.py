@@ -3,6 +3,7 @@ few, whatever the tables held when its session made its plans. The commit is cou
 import itertools
 
 import pytest
+from copies import outcome
 from scene import owner
 from sql_edition import APP, INSTALLER, SqlServer
 
@@ -178,3 +179,18 @@ def test_the_history_of_a_key_does_not_grow_with_the_other_keys(server):
             db.execute(COPY.format(table, "true", "'key', 'k' || i", MANY))
         assert {relation: (few[relation], count) for relation, count in pages_of_a_round().items()
                 if count > 4 * few[relation] + 10} == {}
+
+
+@pytest.mark.long
+def test_a_list_that_is_too_long_is_refused_before_its_elements_are_checked(server):
+    def checked(count):
+        with server.connect() as db:
+            db.execute("SET track_functions = pl; BEGIN; SAVEPOINT s")
+            assert outcome(db, f"""SELECT oplog_metadata_upsert_many('n',
+                jsonb_agg(jsonb_build_object('key', 'k', 'epoch', 1)), gen_random_uuid())
+                FROM generate_series(1, {count})""") == "ZF010"
+            db.execute("ROLLBACK TO s")
+            return outcome(db, "SELECT coalesce(sum(calls), 0) FROM pg_stat_xact_user_functions"
+                               " WHERE funcname = 'json_epoch'")
+
+    assert (checked(2), checked(1_000_001)) == (2, 0)

@@ -9,13 +9,15 @@ from sql_edition import APP, INSTALLER
 PIN = "SELECT fence.fence_pin_search_path()"
 UNPIN = "SELECT fence.fence_pin_search_path(false)"
 # What Supabase's Security Advisor reports as function_search_path_mutable.
-REPORTED = """SELECT oid::regprocedure FROM pg_proc
+UNPINNED = """SELECT oid::regprocedure FROM pg_proc
     WHERE pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace)
       AND NOT EXISTS (SELECT FROM unnest(proconfig) AS c WHERE starts_with(c, 'search_path='))"""
+# The planner must be able to inline this function and its overloads.
+REPORTED = f"{UNPINNED} AND proname <> 'try_fence_lock'"
 # As a user of an earlier release could do it.
 PIN_BY_HAND = f"""DO $$BEGIN EXECUTE (
     SELECT string_agg(format('ALTER FUNCTION %s SET search_path = pg_catalog, pg_temp', oid), ';')
-    FROM ({REPORTED}) AS reported); END$$"""
+    FROM ({UNPINNED}) AS reported); END$$"""
 
 
 @pytest.fixture(name="database")
@@ -74,6 +76,6 @@ def test_an_upgrade_keeps_them_pinned_and_pins_the_new_ones(sql_server, version)
         old.execute(INSTALLER, f"{PIN_BY_HAND}; CREATE TABLE t AS SELECT 1 AS n;"
                                " CREATE INDEX ON t(fence_key(n))")
         assert old.psql(INSTALLER, sql_server.script) == ""
-        assert old.rows(SUPERUSER, REPORTED) == []
+        assert old.rows(SUPERUSER, REPORTED) == [] and len(old.rows(SUPERUSER, UNPINNED)) == 3
         old.execute(INSTALLER, f"DROP TABLE t; {UNPIN}")
         assert fence_objects(old) == fence_objects(new)

@@ -42,6 +42,12 @@ LAYERS = {
     "keeps_locks": {"(id) IS NOT NULL; EXCEPTION WHEN OTHERS THEN RAISE;": "(id) IS NOT NULL;"},
     "known_renewer": {"AND (bool_or(l.id = coalesce(": "AND (true OR bool_or(l.id = coalesce("},
     "lease_restarts": {"AND l.xmin = a.xmin RETURNING": "AND false RETURNING"},
+    "key_hidden": {"RETURN CASE WHEN fence_internal.is_reader(fence_internal.caller(), ns) OR has":
+                   "RETURN CASE WHEN true OR has"},
+    "lock_inside": {"AND fence_internal.only_takes_keys(query)": "AND false"},
+    "release_asserts": {"PERFORM fence_internal.check_late_release(me, r);": "NULL;"},
+    "resend_alone": {"PERFORM fence_internal.note_resend(me, idx);": "NULL;"},
+    "try_snapshot": {"IF fence_internal.changed_hands(me, seen, r) THEN": "IF false THEN"},
     "lock_deadline": {"_shared(fence_internal.deadline_lock(lease_ms)) IS NOT NULL":
                       "_shared(0) IS NOT NULL"},
     "lock_deadlock": {"PERFORM fence_internal.check_deadlock(me);": "NULL;"},

@@ -17,7 +17,7 @@ from pgserver import DATABASE, TOP, Server
 # Owns the database and installs Fence.
 INSTALLER = "installer"
 # Its membership in these roles, "the GRANT", lets it evict the sessions of any login role.
-EVICTS = "pg_signal_backend, pg_read_all_stats"
+EVICTS = "pg_signal_backend, pg_monitor"
 # May write in every namespace, and use the tables that the installer creates.
 APP = "app"
 ROLES = f"""CREATE ROLE {INSTALLER} LOGIN IN ROLE {EVICTS};

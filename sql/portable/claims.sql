@@ -248,7 +248,8 @@ DECLARE
 BEGIN
   me := fence_internal.identify(me.ns, NULL, 0, writer);
   PERFORM fence_internal.check_list(claims, 'claims', @most_claims,
-    ARRAY(SELECT fence_internal.claim_fault(c.element) FROM fence_internal.elements(claims) AS c),
+    ARRAY(SELECT fence_internal.claim_fault(c.element) FROM fence_internal.elements(claims) AS c
+      WHERE fence_internal.fits(claims, @most_claims)),
     @claims, me.ns);
   keys := ARRAY(
     SELECT fence_internal.json_key(c.element->'key') FROM fence_internal.elements(claims) AS c);

@@ -13,19 +13,22 @@ BEGIN
     AND (current_query() COLLATE "C" ILIKE ANY ('{%constraints%, %prepare%}')) IS NOT TRUE;
 END $$;
 
+-- The text without its comments and constants, and with only the first word of each quoted name.
+CREATE FUNCTION fence_internal.bare_sql(query text) RETURNS text STABLE LANGUAGE sql
+RETURN regexp_replace(query COLLATE "C", concat_ws('|',
+  E'--[^\n\r]*', '/[*]([^*]|[*]+[^*/])*[*]+/',
+  '''[^'']*''', E'\\m[eE]''([^''\\\\]|\\\\.|'''')*''', E'"(\\w*)[^"]*"',
+  '[$][$]([$]{0,1}[^$])*[$][$]', E'[$]\\w+[$].*[$]\\w+[$]'), E' \\3 ', 'g');
+
 -- Whether the client's message ends its first transaction with PREPARE TRANSACTION. Only the text
--- tells that from a commit, so comments, constants and quoted names are removed from it first.
+-- tells that from a commit.
 -- [no search_path]
 CREATE FUNCTION fence_internal.is_prepare() RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
   IF (current_query() COLLATE "C" ILIKE '%prepare%transaction%') IS NOT TRUE THEN
     RETURN false;
   END IF;
-  RETURN (regexp_match(
-    regexp_replace(current_query() COLLATE "C", concat_ws('|',
-      E'--[^\n\r]*', '/[*]([^*]|[*]+[^*/])*[*]+/',
-      '''[^'']*''', E'\\m[eE]''([^''\\\\]|\\\\.|'''')*''', '"[^"]*"',
-      '[$][$]([$]{0,1}[^$])*[$][$]', E'[$]\\w+[$].*[$]\\w+[$]'), ' ', 'g'),
+  RETURN (regexp_match(fence_internal.bare_sql(current_query()) COLLATE "C",
     -- A nested comment has left its end.
     E'(^|;|[*]/)\\s*(commit\\M|end\\M|prepare\\s+transaction\\s*(;|$))', 'i'))[2] ILIKE 'prepare%';
 END $$;
@@ -134,6 +137,9 @@ BEGIN
   IF NOT FOUND THEN
     PERFORM fence_internal.confirm(ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer),
       NEW.released);
+  END IF;
+  IF fence_internal.has_notes() THEN
+    PERFORM fence_internal.check_transaction(NEW);
   END IF;
 
   IF NEW.trimmed >= 0 THEN

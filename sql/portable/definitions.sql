@@ -7,6 +7,7 @@
 \ir locks.sql
 \ir termination.sql
 \ir eviction.sql
+\ir whole-transaction.sql
 \ir ownership.sql
 \ir commit.sql
 \ir claims.sql

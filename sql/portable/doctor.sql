@@ -272,6 +272,9 @@ RETURN pg_has_role(role, victim, 'USAGE')
   OR pg_has_role(role, 'pg_signal_backend', 'USAGE')
     AND pg_has_role(role, 'pg_read_all_stats', 'USAGE');
 
+-- The repair grants pg_monitor, which includes pg_read_all_stats, because some providers' admin
+-- roles can grant only that.
+--
 -- A role can evict its own sessions, so only another writer of a namespace may be unable to. From
 -- PostgreSQL 16, a role's creator is a member that can neither use nor set it.
 CREATE FUNCTION fence_internal.eviction_faults()
@@ -282,7 +285,7 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
       JOIN fence_internal.access AS a ON a.may_write
       WHERE pg_has_role(w.oid, a.role, CASE WHEN is_16 THEN 'USAGE, SET' ELSE 'MEMBER' END))
   SELECT 'cannot_evict', format('role %I', w.name), NULL,
-    format('GRANT pg_signal_backend, pg_read_all_stats TO %I' || CASE WHEN r.rolinherit THEN ''
+    format('GRANT pg_signal_backend, pg_monitor TO %I' || CASE WHEN r.rolinherit THEN ''
       WHEN is_16 THEN ' WITH INHERIT TRUE' ELSE '; ALTER ROLE %1$I INHERIT' END, r.rolname)
   FROM writes AS w, server JOIN pg_roles AS r ON r.oid = fence_internal.fence_owner()
   WHERE NOT fence_internal.may_evict(r.oid, w.oid)

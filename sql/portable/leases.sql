@@ -314,6 +314,9 @@ BEGIN
     PERFORM fence_internal.admit(me, 'own'), fence_internal.check_home(me.ns);
   END IF;
   LOOP
+    IF fence_internal.judge_owner(r, me) IS NOT NULL THEN
+      PERFORM fence_internal.check_late_release(me, r);
+    END IF;
     IF ((r.epoch, r.writer) = (me.epoch, me.writer) AND r.deleted_at IS NULL) IS NOT TRUE THEN
       PERFORM fence_internal.check_snapshot(me), fence_internal.commit_like_a_write();
       RETURN false;

@@ -13,11 +13,18 @@ EXCEPTION WHEN OTHERS THEN
 END $$;
 
 CREATE FUNCTION fence_internal.current_timeline() RETURNS bigint IMMUTABLE LANGUAGE plpgsql AS $$
+DECLARE
+  instance text;
 BEGIN
   IF pg_is_in_recovery() THEN  -- a plan made now could outlive a promotion
     RAISE read_only_sql_transaction USING MESSAGE = 'cannot use ownership on a standby';
   END IF;
   BEGIN
+    -- Aurora refuses the WAL functions. After a failover or a restore, another instance writes.
+    IF to_regprocedure('aurora_db_instance_identifier()') IS NOT NULL THEN
+      EXECUTE 'SELECT aurora_db_instance_identifier()' INTO instance;
+      RETURN hashtextextended(instance, 0) & 9223372036854775807;
+    END IF;
     RETURN ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint;
   EXCEPTION WHEN OTHERS THEN
     RETURN 0;
@@ -185,7 +192,8 @@ BEGIN
   RETURN fence_internal.adopt(true);
 END $$;
 
--- A timeline whose number is one less is the parent, or a sibling whose claims never got here.
+-- A timeline whose number is one less is the parent, or a sibling whose claims never got here. On
+-- Aurora no record has that number, so this only ends the wait.
 CREATE FUNCTION fence.fence_lineage_accept() RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM fence_internal.check_unrestricted(), fence_internal.check_home(NULL);

@@ -68,7 +68,10 @@ CREATE FUNCTION fence_internal.append_one(me fence_internal.claimant, idx bigint
   payload bytea) RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM fence_internal.check_append(me, idx, octet_length(payload)),
-    fence_internal.admit(me, 'write'), fence_internal.append(me, ARRAY[idx], ARRAY[payload], NULL);
+    fence_internal.admit(me, 'write');
+  IF fence_internal.append(me, ARRAY[idx], ARRAY[payload], NULL) = 0 THEN
+    PERFORM fence_internal.note_resend(me, idx);
+  END IF;
 END $$;
 
 -- The usual case is one statement on one record, since each further one costs about as much as the

@@ -52,20 +52,24 @@ BEGIN
   WHERE (one.namespace, one.key) = (me.ns, me.key);
 END $$;
 
+-- The status of the transaction that a row's xmin or xmax names, or NULL if it is below oldest.
+CREATE FUNCTION fence_internal.status_since(id xid, oldest xid8)
+RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+  later_by bigint := (id::text::bigint - oldest::text::bigint) & 4294967295;
+BEGIN
+  RETURN CASE WHEN id <> 0 AND later_by < 2147483648
+    THEN pg_xact_status((oldest::text::bigint + later_by)::text::xid8) END;
+EXCEPTION WHEN invalid_parameter_value THEN  -- no transaction has that id yet
+  RETURN NULL;
+END $$;
+
 -- Whether the transaction that last updated or locked a row has committed, and may have done so
 -- after the snapshot. A multixact's number, which this takes for a transaction id, at worst gives a
 -- wrong true.
-CREATE FUNCTION fence_internal.committed_since_snapshot(id xid)
-RETURNS boolean LANGUAGE plpgsql AS $$
-DECLARE
-  oldest bigint := pg_snapshot_xmin(pg_current_snapshot());
-  later_by bigint := (id::text::bigint - oldest) & 4294967295;
-BEGIN
-  RETURN id <> 0 AND later_by < 2147483648
-    AND pg_xact_status((oldest + later_by)::text::xid8) = 'committed';
-EXCEPTION WHEN invalid_parameter_value THEN  -- no transaction has that id yet
-  RETURN false;
-END $$;
+CREATE FUNCTION fence_internal.committed_since_snapshot(id xid) RETURNS boolean LANGUAGE sql
+RETURN fence_internal.status_since(id, pg_snapshot_xmin(pg_current_snapshot()))
+  IS NOT DISTINCT FROM 'committed';
 
 -- Raises 40001 if the record has changed since the transaction's snapshot. The row lock that finds
 -- this out is rolled back, because it would block a successor. A read-only transaction cannot lock,
@@ -237,7 +241,9 @@ DECLARE
   added boolean;
 BEGIN
   -- In one expression, each transaction would also set up the two calls that it does not make.
-  IF NOT fence_internal.assert_at_once(namespace, key, epoch, writer, false) THEN
+  IF fence_internal.note_statement()
+    AND NOT fence_internal.assert_at_once(namespace, key, epoch, writer, false)
+  THEN
     added := fence_internal.add_assertion(
       fence_internal.admit_owner(namespace, key, epoch, writer), true);
   END IF;
@@ -258,10 +264,11 @@ DECLARE
 BEGIN
   PERFORM fence_internal.check_list(keys, 'keys', @most_asserted_keys,
     ARRAY(SELECT fence_internal.string_fault(k.element, @longest_key)
-      FROM fence_internal.elements(keys) AS k),
+      FROM fence_internal.elements(keys) AS k WHERE fence_internal.fits(keys, @most_asserted_keys)),
     @keys, me.ns);
   me := fence_internal.identify(me.ns, NULL, epoch, writer);
-  admitted := fence_internal.admit(me, 'own') IS NULL;  -- costs less than PERFORM
+  -- An assignment costs less than PERFORM.
+  admitted := fence_internal.note_statement() AND fence_internal.admit(me, 'own') IS NULL;
   names := ARRAY(SELECT fence_internal.json_key(k.element) FROM fence_internal.elements(keys) AS k);
   IF pg_current_xact_id_if_assigned() IS NOT NULL THEN
     SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;

@@ -21,6 +21,17 @@ BEGIN
     FROM pg_class AS c WHERE c.oid = target) AND NOT fence_internal.is_restricted();
 END $$;
 
+-- A row's key for a refusal, or NULL if the session's role could not have read it. That role counts
+-- because a cascade runs as the table's owner.
+CREATE FUNCTION fence_internal.shown_key(target regclass, ns text, key text)
+RETURNS text LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN CASE WHEN fence_internal.is_reader(fence_internal.caller(), ns)
+    OR has_table_privilege(fence_internal.caller(), target, 'SELECT')
+      AND NOT EXISTS (SELECT FROM pg_class AS c WHERE c.oid = target AND c.relrowsecurity)
+    THEN key END;
+END $$;
+
 -- Returns false or raises. It reads no record, because the commit checks every assertion.
 -- If inserts is NULL, it only looks once, and returns true if it has found no assertion.
 -- [PUBLIC may execute] It reads only this transaction's assertions.
@@ -56,7 +67,8 @@ BEGIN
   THEN
     PERFORM fence_internal.refuse(
       CASE WHEN fence_internal.is_replication_worker() THEN @not_replicated ELSE @not_asserted END,
-      ns, fence_internal.checked(row_key, @longest_key, @bad_row_key, ns),
+      ns, fence_internal.shown_key(relation, ns,
+        fence_internal.checked(row_key, @longest_key, @bad_row_key, ns)),
       jsonb_build_object('f',
         (SELECT c.relname FROM pg_class AS c WHERE c.oid = relation LIMIT 1)));
   END IF;
@@ -220,7 +232,7 @@ DECLARE
   names text[] := ARRAY(
     SELECT DISTINCT ON (k.place) coalesce(a.attname::text, k.name)
     FROM (SELECT e.element #>> '{}' COLLATE "C", e.place FROM fence_internal.elements(list) AS e
-      WHERE e.place <= most) AS k(name, place)
+      WHERE fence_internal.fits(list, most)) AS k(name, place)
     CROSS JOIN btrim(k.name, E' \t\n\r\f') AS t(name)
     CROSS JOIN LATERAL (VALUES
       (1, k.name), (2, lower(t.name)),
@@ -233,7 +245,7 @@ BEGIN
   PERFORM fence_internal.check_list(list, argument, most,
     ARRAY(SELECT coalesce(fence_internal.string_fault(k.element, longest),
         CASE WHEN array_position(names, names[k.place]) < k.place THEN 'is a duplicate' END)
-      FROM fence_internal.elements(list) AS k),
+      FROM fence_internal.elements(list) AS k WHERE fence_internal.fits(list, most)),
     reason, ns);
   RETURN names;
 END $$;

@@ -38,7 +38,7 @@ BEGIN
   WHERE (e.namespace, e.key) = (me.ns, me.key) AND e.epoch > log.buried
     AND e.idx > greatest(log.trimmed, from_idx - 1)
     AND e.idx <= coalesce(to_idx, 9223372036854775807)
-  ORDER BY e.idx LIMIT coalesce(max, 1000);
+  ORDER BY e.idx LIMIT max;
   IF NOT FOUND AND fence_internal.has_repack()
     AND fence_internal.missed_new_file('fence_internal.record', 'fence_internal.entry')
   THEN
@@ -56,7 +56,7 @@ BEGIN
 END $$;
 
 CREATE FUNCTION fence.oplog_read(namespace text, key text, from_idx bigint DEFAULT 0,
-  to_idx bigint DEFAULT NULL, max bigint DEFAULT 1000)
+  to_idx bigint DEFAULT NULL, max bigint DEFAULT NULL)
 RETURNS TABLE(idx bigint, epoch bigint, payload bytea) STABLE LANGUAGE sql
 BEGIN ATOMIC
   SELECT * FROM fence_internal.read_log(current_user, namespace, key, from_idx, to_idx, max);
@@ -85,7 +85,7 @@ BEGIN
   WHERE r.namespace = ns
     AND r.key BETWEEN greatest(first, passed) AND first || repeat(chr(1114111), 256)
     AND r.key <> passed AND r.deleted_at IS NULL
-  ORDER BY r.key LIMIT coalesce(max, 1000);
+  ORDER BY r.key LIMIT max;
   IF NOT FOUND AND fence_internal.has_repack()
     AND fence_internal.missed_new_file('fence_internal.record')
   THEN
@@ -101,7 +101,7 @@ BEGIN
 END $$;
 
 CREATE FUNCTION fence.oplog_keys(namespace text, prefix text DEFAULT '', after text DEFAULT NULL,
-  max bigint DEFAULT 1000)
+  max bigint DEFAULT NULL)
 RETURNS TABLE(key text) STABLE LANGUAGE sql
 BEGIN ATOMIC
   SELECT * FROM fence_internal.read_keys(current_user, namespace, prefix, after, max);

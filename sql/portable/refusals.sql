@@ -92,6 +92,11 @@ BEGIN
   RETURN name;
 END $$;
 
+-- Whether it is a JSON array of at most that many elements. Only then are they worth checking.
+-- [PUBLIC may execute]
+CREATE FUNCTION fence_internal.fits(list jsonb, most integer) RETURNS boolean IMMUTABLE LANGUAGE sql
+RETURN CASE jsonb_typeof(list) WHEN 'array' THEN jsonb_array_length(list) <= most END;
+
 -- Checks a JSON array whose elements have these faults, or NULL where they have none.
 -- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.check_list(list jsonb, name text, most integer, faults text[],
@@ -100,11 +105,11 @@ RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
   fault text := CASE
     WHEN jsonb_typeof(list) IS DISTINCT FROM 'array' THEN name || ' is not a JSON array'
+    WHEN jsonb_array_length(list) > most
+      THEN format('%s has %s elements, but the limit is %s', name, jsonb_array_length(list), most)
     WHEN EXISTS (SELECT FROM jsonb_path_query(list, 'strict $.**{@deepest_json}') AS v
         WHERE jsonb_typeof(v) IN ('array', 'object'))
       THEN name || ' is nested more than @deepest_json levels deep'
-    WHEN jsonb_array_length(list) > most
-      THEN format('%s has %s elements, but the limit is %s', name, jsonb_array_length(list), most)
     ELSE (SELECT format('element %s of %s %s', f.place, name, f.words)
       FROM unnest(faults) WITH ORDINALITY AS f(words, place) WHERE f.words IS NOT NULL
       ORDER BY f.place LIMIT 1) END;

@@ -21,7 +21,7 @@ BEGIN
       fence_internal.require(fence_internal.reads_latest(), @lock_isolation, me.ns, me.key);
   END IF;
   IF pg_current_xact_id_if_assigned() IS NULL THEN
-    RETURN false;
+    RETURN NOT fence_internal.note_statement();
   END IF;
   SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;  -- An append then has its assertion.
   a := fence_internal.own_assertion(me);
@@ -103,6 +103,16 @@ BEGIN
   END IF;
 END $$;
 
+-- Whether another transaction has taken or released the key between these two reads of its record.
+-- A sweep does not count, because it removes only keys that are not in use.
+CREATE FUNCTION fence_internal.changed_hands(me fence_internal.claimant,
+  earlier fence_internal.record, later fence_internal.record)
+RETURNS boolean LANGUAGE sql
+RETURN later.key IS NOT NULL
+  AND (earlier.epoch, earlier.writer, earlier.deleted_at)
+    IS DISTINCT FROM (later.epoch, later.writer, later.deleted_at)
+  AND (fence_internal.own_assertion(me)).claimed IS NOT TRUE;
+
 -- lock_in_turn for a try. Unless it locks the key, it keeps no lock. Only the first call looks at
 -- the holder, because the wrapper calls again only after it has dealt with that session.
 --
@@ -134,6 +144,10 @@ BEGIN
   END IF;
   BEGIN
     turn := fence_internal.lock_in_turn(asked, r, NULL);
+    IF turn.locked AND fence_internal.changed_hands(me, r, turn.r) THEN
+      turn.locked := false;
+      turn.skipped := true;
+    END IF;
     IF NOT turn.locked THEN
       RAISE SQLSTATE 'ZF016';  -- only a rollback releases the ticket
     END IF;
@@ -142,28 +156,41 @@ BEGIN
 END $$;
 
 -- The result is that of fence_lock if this call has taken the key, and otherwise true or false.
+--
+-- A statement that has chosen a row by its snapshot must not get the key of that row if another
+-- holder has come and gone since. This function is STABLE only so that its own query has that
+-- snapshot. What it calls is VOLATILE, and reads the latest record.
 -- [PUBLIC may execute] It checks what its released function does.
 CREATE FUNCTION fence_internal.try_for_transaction(invoker fence_internal.invoker, namespace text,
   key text, lease_ms bigint, began timestamptz, due_ms bigint)
-RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
+RETURNS fence_internal.outcome STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := ROW(namespace, key, 0::bigint, NULL::bytea);
   r fence_internal.record := fence_internal.read_record(me);
+  seen fence_internal.record;
 BEGIN
   PERFORM fence_internal.require_call(invoker, 'fence.try_fence_lock(text, text, bigint)');
   IF fence_internal.check_lock(me, r, lease_ms, 0) THEN
     PERFORM fence_internal.admit(me, 'own');
     RETURN ROW(jsonb 'true', NULL::fence_internal.eviction[]);
   END IF;
+  SELECT * INTO seen FROM fence_internal.record AS one
+  WHERE (one.namespace, one.key) = (me.ns, me.key);
+  IF fence_internal.changed_hands(me, seen, r) THEN
+    PERFORM fence_internal.admit(me, 'own');
+    RETURN ROW(jsonb 'false', NULL::fence_internal.eviction[]);
+  END IF;
   RETURN fence_internal.serve_request(
     ROW(me, true, true, 0::bigint, 0::bigint, began, clock_timestamp()), r, due_ms, lease_ms);
 END $$;
 
-CREATE FUNCTION fence.try_fence_lock(namespace text, key text,
-  lease_ms bigint DEFAULT @default_key_lease_ms)
-RETURNS boolean LANGUAGE plpgsql AS $$
+-- It is STABLE to pass the statement's snapshot on. The argument began is VOLATILE, so the planner
+-- never evaluates the call early or only once.
+-- [PUBLIC may execute]
+CREATE FUNCTION fence_internal.try_as_caller(namespace text, key text, lease_ms bigint,
+  began timestamptz)
+RETURNS boolean STABLE LANGUAGE plpgsql AS $$
 DECLARE
-  began timestamptz := clock_timestamp();
   due_ms bigint;
   done fence_internal.outcome;
   round record;
@@ -187,3 +214,10 @@ BEGIN
     RAISE;
   END;
 END $$;
+
+-- Unless the planner inlines this function, it takes a new snapshot. So it uses each argument once,
+-- and never has a SET clause; see fence_pin_search_path.
+CREATE FUNCTION fence.try_fence_lock(namespace text, key text,
+  lease_ms bigint DEFAULT @default_key_lease_ms)
+RETURNS boolean LANGUAGE sql
+RETURN fence_internal.try_as_caller(namespace, key, lease_ms, clock_timestamp());

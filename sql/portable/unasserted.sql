@@ -79,7 +79,7 @@ BEGIN
           WHEN truncates THEN @warned_truncate
           WHEN key IS NULL THEN @warned_bad_key
           ELSE @warned_write END,
-        p.namespace, key,
+        p.namespace, fence_internal.shown_key(target, p.namespace, key),
         jsonb_build_object('f', (SELECT c.relname FROM pg_class AS c WHERE c.oid = target LIMIT 1),
           'warning',
             format(' (role %s, application %s)', to_json(fence_internal.caller()),

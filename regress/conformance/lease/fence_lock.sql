@@ -16,8 +16,10 @@ COMMIT;
 SELECT count(*) FROM fence_leases;
 SELECT fence_check('n', 7, 1, :a1);
 
--- In autocommit it holds the key for that statement only.
+-- It holds the key for that transaction only.
+BEGIN;
 SELECT fence_lock('n', '7', 90000, 0);
+COMMIT;
 UPDATE wallet SET cents = cents + 10;
 SELECT fence_check('n', 7, 1, :a1);
 
@@ -56,9 +58,13 @@ SELECT cents, (SELECT count(*) FROM oplog_entries), (SELECT count(*) FROM fence_
 
 -- It waits for a running lease, and replaces an owner without one at once.
 SELECT fence_acquire('n', 'leased');
+BEGIN;
 SELECT fence_lock('n', 'leased', 30000, 0);
+ROLLBACK;
 SELECT oplog_metadata_upsert('n', 'claimed', 5, :w1);
+BEGIN;
 SELECT fence_lock('n', 'claimed', 30000, 0);
+COMMIT;
 
 -- A bad argument changes nothing.
 SELECT fence_lock('n', 'bad', 0);

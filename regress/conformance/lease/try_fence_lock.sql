@@ -11,8 +11,10 @@ UPDATE wallet SET cents = cents + 1;
 COMMIT;
 SELECT count(*) FROM fence_leases;
 
--- In autocommit it holds the key for that statement only.
+-- It holds the key for that transaction only.
+BEGIN;
 SELECT try_fence_lock('n', '7', 90000);
+COMMIT;
 UPDATE wallet SET cents = cents + 10;
 
 -- A repeat changes nothing, so the epoch and writer of fence_lock stay valid.
@@ -56,8 +58,8 @@ COMMIT;
 SELECT fence_campaign('n', 'wanted', :w1);
 SELECT fence_campaign('n', 'wanted', :w2);
 SELECT fence_resign('n', 'wanted', :w1);
-SELECT try_fence_lock('n', 'wanted');
 BEGIN;
+SELECT try_fence_lock('n', 'wanted');
 SELECT fence_depose('n', 'wanted');
 SELECT try_fence_lock('n', 'wanted');
 COMMIT;

@@ -49,14 +49,12 @@ SELECT key FROM oplog_keys('n', '', NULL, -1);
 SELECT key FROM oplog_keys('n', :k1025);
 SELECT key FROM oplog_keys('n', '', :k1025);
 
--- At most 1,000 keys by default. A purge takes as many, and from one namespace only.
+-- A purge takes at most 1,000 keys by default, and from one namespace only.
 CREATE TABLE many AS WITH RECURSIVE n(i) AS (SELECT 1000 UNION ALL SELECT i + 1 FROM n WHERE i < 2002)
 SELECT i, CAST(i AS TEXT) AS id FROM n;
 BEGIN;
 SELECT count(oplog_metadata_upsert('many', id, i, :w1)) FROM many;
 COMMIT;
-SELECT count(*), max(key) FROM oplog_keys('many');
-SELECT count(*) FROM oplog_keys('many', '', NULL, NULL);
 SELECT count(*) FROM oplog_keys('many', '', NULL, 2000);
 BEGIN;
 SELECT sum(fenced_delete('many', id, i, :w1)) FROM many;

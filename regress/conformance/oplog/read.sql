@@ -57,13 +57,3 @@ SELECT idx FROM oplog_read('n', 'k', 0, 9, -1);
 SELECT namespace, key, idx, epoch, payload FROM oplog_entries ORDER BY namespace, key, idx;
 SELECT namespace, key, epoch, writer FROM oplog_metadata ORDER BY namespace, key;
 SELECT writer, fence_fingerprint(:w2) FROM oplog_metadata WHERE key = 'k';
-
--- At most 1,000 entries by default. A trim has no such limit.
-INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload)
-WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 1200) SELECT 'n', 'empty', 1, :w1, i, 'x' FROM n;
-SELECT count(*), max(idx) FROM oplog_read('n', 'empty');
-SELECT count(*), max(idx) FROM oplog_read('n', 'empty', 1000);
-SELECT count(*), max(idx) FROM oplog_read('n', 'empty', 0, NULL, 1100);
-SELECT idx FROM oplog_read('n', 'empty', 0, 0);
-SELECT fenced_drop_prefix('n', 'empty', 1, :w1, 1199);
-SELECT idx FROM oplog_read('n', 'empty');

@@ -278,7 +278,7 @@ def assert_named(warnings, old):
     warning, = warnings
     assert warning.startswith(f"01Z01 fence cannot evict process {old.pid},")
     assert f'key "n/{old.scene.key}"' in warning and f"pg_terminate_backend({old.pid})" in warning
-    assert f"GRANT pg_signal_backend, pg_read_all_stats TO {INSTALLER};" in warning
+    assert f"GRANT pg_signal_backend, pg_monitor TO {INSTALLER};" in warning
     assert old.db.execute("SELECT 1").fetchone() == (1,)
 
 

@@ -159,7 +159,7 @@ def test_the_sql_edition_counts_from_the_earliest_sign_of_the_promotion(aged, he
         wait_until(lambda: pid_of("autovacuum launcher"))
         launched = let_pass(200)
         counts_from(before, launched)
-        change(f"REVOKE pg_read_all_stats FROM {INSTALLER}", ["plain"])
+        change(f"REVOKE pg_monitor FROM {INSTALLER}", ["plain"])
         counts_from(None)  # the latest checkpoint is the old primary's
     finally:
         os.kill(checkpointer, signal.SIGCONT)
@@ -170,7 +170,7 @@ def test_the_sql_edition_counts_from_the_earliest_sign_of_the_promotion(aged, he
     counts_from(before, checkpointed)
     change("REVOKE EXECUTE ON FUNCTION pg_control_checkpoint FROM PUBLIC")
     counts_from(None)
-    change(f"GRANT pg_read_all_stats TO {INSTALLER}; GRANT SELECT ON pg_stat_activity TO PUBLIC")
+    change(f"GRANT pg_monitor TO {INSTALLER}; GRANT SELECT ON pg_stat_activity TO PUBLIC")
     counts_from(before, launched)
 
 

@@ -1,7 +1,8 @@
 -- Drivers send integers and UUIDs with their types, and PostgreSQL casts neither to text. Each
 -- function that traits.sql marks gets an overload for every other type of its key and writer. The
 -- planner inlines it. An untyped argument still resolves to text, which is the preferred string
--- type. An upgrade runs this again, and creates only the missing overloads.
+-- type. An upgrade runs this again, and creates only the overloads that are missing or whose
+-- defaults have changed.
 DO $$
 DECLARE
   one record;
@@ -31,8 +32,8 @@ BEGIN
         SELECT pg_get_function_arguments(made.oid) FROM pg_proc AS made
         WHERE (made.proname, made.pronamespace) = (p.proname, p.pronamespace))
   LOOP
-    EXECUTE format('CREATE FUNCTION fence.%I(%s) RETURNS %s %s LANGUAGE sql BEGIN ATOMIC SELECT %s'
-        ' fence.%1$I(%6$s); END',
+    EXECUTE format('CREATE OR REPLACE FUNCTION fence.%I(%s) RETURNS %s %s LANGUAGE sql'
+        ' BEGIN ATOMIC SELECT %s fence.%1$I(%6$s); END',
       one.proname, one.arguments, one.result,
       CASE one.provolatile WHEN 'i' THEN 'IMMUTABLE PARALLEL SAFE' WHEN 's' THEN 'STABLE' END,
       CASE WHEN one.proretset THEN '* FROM' END, one.call);
