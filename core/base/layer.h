@@ -66,6 +66,17 @@ enum class Layer {
   missed_renewals,     // PostgreSQL: and the leases of executors start again
   outdated_token,      // PostgreSQL: a token that was accepted before a failover does not count
   assert_inside,       // an assertion needs an open transaction
+  lock_inside,         // and a lock needs a transaction that can use the key
+  try_snapshot,        // PostgreSQL: a try fails if the key changed hands during its statement
+  release_asserts,     // a late release is refused beside writes that nothing else asserts
+  resend_alone,        // a transaction that resends an entry commits no other writes
+  key_hidden,          // PostgreSQL: a refusal hides a row's key from a role that cannot read it
+  swapped_name,        // PostgreSQL: a table that takes a protected one's name must be protected
+  section_grace,       // a waiter lets the holder's open transactions finish before it revokes
+  return_grace,        // after an outage, lapsed executors get time to return
+  drop_cascade,        // SQLite: a DROP of another table changes no protected row unasserted
+  load_repairs,        // SQLite: loading Fence protects a rebuilt table again
+  file_moved,          // SQLite: a file that was moved or deleted is refused
   row_check,           // a row of a protected table is changed under its key only
   moved_row,           // a row that moves to another key needs that one, too
   owned_columns,       // a change to one of the owner's columns needs the row's key
