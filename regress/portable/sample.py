@@ -129,11 +129,19 @@ def acquire(key, lease_ms=0):
     return f"SELECT try_fence_acquire('orders', '{key}', {lease_ms})"
 
 
+def lock(key):
+    """A lock that is its transaction's only statement would be refused."""
+    return f"SELECT fence_lock('orders', '{key}', wait_ms => 0); SELECT"
+
+
+def try_lock(key):
+    return f"SELECT try_fence_lock('orders', '{key}'); SELECT"
+
+
 def assert_only_writers_lock(database):
-    lock = "SELECT fence_lock('orders', 'locked')->>'epoch'"
-    assert [database.ask(role, lock) for role in ("auditor", APP)] == ["42501", "1"]
-    try_lock = "SELECT try_fence_lock('orders', 'locked')"
-    assert [database.ask(role, try_lock) for role in ("auditor", APP)] == ["42501", True]
+    refused, locked = (database.ask(role, lock("locked")) for role in ("auditor", APP))
+    assert (refused, locked["epoch"]) == ("42501", "1")
+    assert [database.ask(role, try_lock("locked")) for role in ("auditor", APP)] == ["42501", True]
 
 
 def assert_fenced(database, epoch=7, writer=A):

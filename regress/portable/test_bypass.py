@@ -180,7 +180,7 @@ def test_an_assertion_covers_only_its_key_and_its_transaction(scene, old):
                   [ASSERT, "COMMIT AND CHAIN", UPDATE]):
         assert scene.run(old, "BEGIN", *steps, epoch=2) == "ZF005", steps
         old.rollback()
-    assert scene.run(old, ASSERT, UPDATE, epoch=2) == "ZF005"
+    assert scene.run(old, "BEGIN", ASSERT, "COMMIT", UPDATE, epoch=2) == "ZF005"
     assert scene.run(old, f"DO $$ BEGIN PERFORM {ASSERT[7:]}; COMMIT; {UPDATE}; END $$",
                      epoch=2) == "ZF005"
 
@@ -276,4 +276,4 @@ def test_those_words_are_harmless_as_text(scene):
     for text in (f"'{quoted}'", f"E'\\'{quoted}'", f"$${words}$$", f"$a$ $$ {words}$a$",
                  f"1 /* {words} */", f"1 -- {words}", f'1 AS "{words}"',
                  "1; PREPARE transaction AS SELECT"):
-        assert scene.run(scene.observer, f"{ASSERT}, {text}") is None, text
+        assert scene.run(scene.observer, f"{ASSERT}; SELECT {text}") is None, text

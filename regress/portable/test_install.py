@@ -8,8 +8,8 @@ import release
 from commands import make_variable
 from copies import outcome
 from portable.sample import (AUDITOR, RELEASES, SUPERUSER, Database, acquire, append, assert_fenced,
-                             assert_only_writers_lock, claim, fence_objects, new_database,
-                             old_strings, writers_at_work)
+                             assert_only_writers_lock, claim, fence_objects, lock, new_database,
+                             old_strings, try_lock, writers_at_work)
 from release import A, B
 from scene import Background, wait_until
 from sql_edition import APP, GRANTS, INSTALLER, SqlServer, released_script
@@ -68,8 +68,7 @@ def test_the_dump_of_a_release_restores_whole_and_is_fenced(empty, version, upgr
     assert empty.psql(INSTALLER, dump, "-o", "/dev/null") == ""
     if upgraded:
         assert install(empty) == ""
-        for lock in "fence_lock", "try_fence_lock":
-            assert empty.ask(APP, f"SELECT {lock}('orders', 'o-1')") == "ZF007"
+        assert [empty.ask(APP, call("o-1")) for call in (lock, try_lock)] == ["ZF007"] * 2
     assert empty.ask(APP, claim("o-1", 8, B)) == "ZF007"
     empty.execute(INSTALLER, "SELECT fence_adopt(); SELECT fence_lineage_accept()")
     empty.assert_as_recorded(version)

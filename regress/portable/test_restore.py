@@ -4,7 +4,7 @@ import pytest
 import release
 from copies import outcome
 from portable.sample import (RELEASES, SUPERUSER, Database, acquire, append, assert_fenced, claim,
-                             new_database)
+                             lock, new_database, try_lock)
 from release import A, B
 from replica import Replica
 from scene import wait_until
@@ -257,8 +257,7 @@ def primary():
 def test_a_promoted_standby(primary):
     primary.execute(APP, claim("led", 9, A) + "; SELECT fence_depose('orders', 'led'),"
                                               " fence_acquire('orders', 'led', 100)")
-    primary.execute(APP, lock := "SELECT fence_lock('orders', 'locked', wait_ms => 0)")
-    try_lock = "SELECT try_fence_lock('orders', '{}')".format
+    primary.execute(APP, lock("locked"))
     assert primary.ask(APP, try_lock("tried")) is True
     wait_until(lambda: len(primary.rows(APP, HISTORY)) == 2)
     replica = Replica(primary.server, "standby", 5433).start()
@@ -282,7 +281,7 @@ def test_a_promoted_standby(primary):
             assert outcome(db, calls[3]) == "ZF007"
             db.execute("ROLLBACK")
             assert [outcome(db, calls[n]) for n in (0, 1, 3)] == ["ZF007"] * 3
-            assert int(outcome(db, lock)["epoch"]) > 2**50
+            assert int(outcome(db, lock("locked"))["epoch"]) > 2**50
             assert [outcome(db, try_lock(key)) for key in ("tried", "led")] == [True, False]
             assert MINUTE / 2 < outcome(db, acquire("trimmed", 100))["remaining_ms"] <= MINUTE
             standby.execute(INSTALLER, "SELECT fence_config('failover_wait', 200)")
