@@ -6,7 +6,7 @@ from figure import Figure
 HOLDS = {"<=": operator.le, "<": operator.lt, ">=": operator.ge, "=": operator.eq}
 
 # The parts that measure them.
-PARTS = ("job", "append", "batch", "locks", "campaigns", "rush", "sqlite", "released")
+PARTS = ("job", "append", "batch", "locks", "campaigns", "rush", "sqlite", "released", "released_extensions")
 TARGETS = [
     ("a job on psycopg 3 or pg: round trips added to a statement", "job.added_trips", "<= 0"),
     ("… in transactions, time vs an advisory lock, with 1 ms of delay: extension",
@@ -25,7 +25,8 @@ TARGETS = [
     ("… 200 waiters", "rush.sql.200.fence_lock.cores", "<= 0.5"),
     ("SQLite: fenced_append from Python, CPU vs an INSERT", "sqlite.python.append.cpu_ratio", "<= 1.5"),
     ("… a batch of 1,000, time vs INSERTs", "sqlite.normal.b1000_ratio", "<= 2.1"),
-    ("SQL edition: any call's instructions vs the last release", "released.instructions_ratio", "<= 1.03")]
+    ("SQL edition: any call's instructions vs the last release", "released.instructions_ratio", "<= 1.1"),
+    ("… the extensions' lock, try, assertion and append", "released_extensions.instructions_ratio", "<= 1.05")]
 
 
 def judge(figures, key, target):

@@ -1,7 +1,6 @@
 """Server instructions: the SQL edition vs the last release, and locks vs plain SQL."""
 # The modules of bench/ have no annotations and are not on the path that mypy searches.
 # mypy: disable-error-code="import, misc"
-import gzip
 import json
 from pathlib import Path
 from typing import Any, Iterable, Iterator
@@ -11,15 +10,13 @@ import callgrind
 from parts import acquire, campaigns, locks
 from parts.sql_edition import APP, SqlStage
 from pgserver import Server
+from release import LAST
 from report import Report
+from sql_edition import released_script
 from stage import Stage
 from variants import CLAIM, OWNER, PAIR, batches, in_block
 from work import NAMESPACE, WRITER, Work, key_of
 
-TOP = Path(__file__).resolve().parents[2]
-# Only the last release has a script of its own there, beside the steps between two releases.
-[RELEASE] = [path.stem.removeprefix("fence--") for path in TOP.glob("migrations/pg/fence--*.sql")
-             if path.stem.count("--") == 1]
 # These calls are so long that few repeats give a steady count.
 REPEATS = 10
 KEYS = json.dumps([key_of(0)])
@@ -58,6 +55,8 @@ CASES = {
                          call("fence_acquire({namespace}, {key}, 0)").but(prefix="unleased-")),
     "acquire_refused": ("a refused try_fence_acquire", campaigns.CALLS["poll"][1]),
     "lock": ("fence_lock in a block", in_transaction(FENCE_LOCK).but(prefix="locked-")),
+    "try": ("try_fence_lock in a block",
+            in_transaction("fence.try_fence_lock({namespace}, {key})").but(prefix="tried-")),
     "campaign": ("campaign and resign", campaigns.CALLS["pair"][-1]),
     "poll": ("a refused poll", campaigns.CALLS["poll"][-1]),
     "claim": ("claim", Work([CLAIM], prefix="raised-")),
@@ -109,9 +108,7 @@ TRIES = {"advisory": "pg_try_advisory_xact_lock({number})",
 
 class ReleasedStage(SqlStage):
     def script(self) -> Path:
-        packed = TOP / f"regress/portable/fixtures/{RELEASE}.sql.gz"
-        path = TOP / f"build/fence-{RELEASE}.sql"
-        path.write_bytes(gzip.decompress(packed.read_bytes()))
+        path: Path = released_script(LAST)
         return path
 
 
@@ -180,8 +177,8 @@ def run(_server: Server, _scale: Any, report: Report) -> None:
     count_tries(report)
     before, now = count(ReleasedStage), count(SqlStage)
     report.note("released.instructions_ratio", max(now[name] / before[name] for name in CASES))
-    report.table(f"The SQL edition: instructions beside {RELEASE}, by a driver",
-                 ("call", RELEASE, "now", "ratio"),
+    report.table(f"The SQL edition: instructions beside {LAST}, by a driver",
+                 ("call", LAST, "now", "ratio"),
                  [(title, before[name], now[name],
                    report.note(f"released.{name}.instructions_ratio", now[name] / before[name]))
                   for name, (title, _) in CASES.items()])
