@@ -212,6 +212,11 @@ GrantVerdict judge_grant(const Delegation& delegation, const Asking& asking, boo
   return {Action::wait, due, false};
 }
 
+int64_t sections_end(int64_t left_ms, const Moment& moment) noexcept {
+  constexpr int64_t longest_ms = 5000;
+  return moment.now_ms + earlier(longest_ms, left_ms / 2);
+}
+
 void take(const WriterHash& holder, const GrantVerdict& verdict, int64_t counter, int64_t lease_ms,
           const Moment& moment, Delegation* delegation) noexcept {
   *delegation = Delegation();

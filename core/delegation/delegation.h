@@ -138,6 +138,11 @@ struct Asking {
 GrantVerdict judge_grant(const Delegation& delegation, const Asking& asking, bool absent_is_clean,
                          const Moment& moment) noexcept;
 
+// Until when a waiter that may take the key lets the holder's open transactions finish. Without
+// that, two holders whose sections outlast the grace would revoke each other for ever.
+// left_ms: of the waiter's call. It keeps half, for the commit in progress and for its own work.
+int64_t sections_end(int64_t left_ms, const Moment& moment) noexcept;
+
 // Makes it the holder's, from counter on.
 void take(const WriterHash& holder, const GrantVerdict& verdict, int64_t counter, int64_t lease_ms,
           const Moment& moment, Delegation* delegation) noexcept;

@@ -6,7 +6,25 @@ namespace fence {
 
 namespace {
 
-const Reason* refresh(const Registration& registration, int64_t now_ms, int64_t lease_ms,
+// If no lease is running, the database was probably away, and the others are about to return too.
+// One whose lease ended long before the caller's had died earlier. That includes one that has
+// missed this chance before. A caller that was swept has lapsed before all that were not.
+void await_others(const Executor& first, int64_t now_ms, ShardSpace* space) noexcept {
+  if (least_loaded(*space, now_ms, no_executor) != no_executor || !layer(Layer::return_grace)) {
+    return;
+  }
+  const int64_t grace_ms = space->lease_ms / 2;
+  const int64_t dead_by = first.tenure == Tenure::live ? first.deadline_ms - grace_ms : INT64_MIN;
+  for (int i = 0; i < space->executor_count; ++i) {
+    Executor* one = &space->executors[i];
+    if (one->tenure == Tenure::live && !one->busy && one->deadline_ms > dead_by) {
+      one->deadline_ms = now_ms + grace_ms;
+      one->changed = true;
+    }
+  }
+}
+
+const Reason* refresh(const Registration& registration, int64_t now_ms, ShardSpace* space,
                       Executor* known) noexcept {
   if (is_over(*known)) {
     return why_ended(*known);
@@ -14,6 +32,8 @@ const Reason* refresh(const Registration& registration, int64_t now_ms, int64_t 
   if (known->writer != registration.writer || known->address != registration.address) {
     return &reasons::lease_of_other;
   }
+  await_others(*known, now_ms, space);
+  const int64_t lease_ms = space->lease_ms;
   known->deadline_ms = known->tenure == Tenure::live ? renewed_deadline(*known, lease_ms, now_ms)
                                                      : now_ms + lease_ms;
   known->tenure = Tenure::live;
@@ -163,9 +183,9 @@ void give_back(const Registration& registration, int self, int64_t now_ms,
 const Reason* register_executor(const Registration& registration, int64_t now_ms, ShardSpace* space,
                                 int* self) noexcept {
   *self = find_executor(*space, registration.id);
-  const Reason* refused = *self == no_executor ? add(registration, now_ms, space, self)
-                                               : refresh(registration, now_ms, space->lease_ms,
-                                                         &space->executors[*self]);
+  const Reason* refused = *self == no_executor
+                              ? add(registration, now_ms, space, self)
+                              : refresh(registration, now_ms, space, &space->executors[*self]);
   if (refused != nullptr) {
     return refused;
   }

@@ -99,7 +99,8 @@ struct Registration {
 // the third replacement of one address within a lease), ZF021 (the lease of this UUID has ended),
 // ZF011.
 // An executor whose lease expired keeps the shards that were not reassigned, at the same epochs.
-// That is safe because no other claim of their keys can have been accepted.
+// That is safe because no other claim of their keys can have been accepted. If it finds no running
+// lease, those that expired with its own get half a lease more.
 const Reason* register_executor(const Registration& registration, int64_t now_ms, ShardSpace* space,
                                 int* self) noexcept;
 

@@ -1,5 +1,6 @@
 \echo Use "ALTER EXTENSION fence UPDATE TO '0.10.0'" to load this file. \quit
 \ir ../../sql/pg/admin/note-objects.sql
 \changes fence--0.9.0.sql ../../sql/pg/install.sql
+ALTER EVENT TRIGGER fence_names ENABLE ALWAYS;
 \ir ../../sql/pg/finish.sql
 \ir ../../sql/pg/admin/grant-new-objects.sql

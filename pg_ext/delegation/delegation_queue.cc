@@ -16,6 +16,7 @@ extern "C" {
 #include "libpq/libpq-be.h"
 #include "pgstat.h"
 #include "storage/latch.h"
+#include "utils/timeout.h"
 #include "utils/wait_event.h"
 }
 
@@ -54,6 +55,10 @@ class Waiter {
       ResetLatch(MyLatch);
       check_still_asked();
       turn = look();
+      if (is_to_take(turn) && awaits_sections(turn)) {
+        nap();
+        continue;
+      }
       if (is_own_turn(&turn) || (is_to_take(turn) && take_key(&turn))) {
         return settle(turn);
       }
@@ -107,6 +112,31 @@ class Waiter {
   }
 
   int64_t left() const { return deadline_ - monotonic_ms(); }
+
+  int64_t left_of_statement() const {
+    return get_timeout_active(STATEMENT_TIMEOUT)
+               ? TimestampDifferenceMilliseconds(GetCurrentTimestamp(),
+                                                 get_timeout_finish_time(STATEMENT_TIMEOUT))
+               : INT64_MAX;
+  }
+
+  // Whether a transaction that was open when the grace ended can still commit. They are listed
+  // once, or a holder with overlapping transactions would always use up the wait.
+  bool awaits_sections(const Turn& turn) {
+    const Delegation& held = turn.stored.delegation;
+    if (!is_held(held, turn.moment) || !layer(Layer::section_grace)) {
+      return false;
+    }
+    if (sections_of_ != held.first) {
+      sections_of_ = held.first;
+      sections_end_ = sections_end(Min(left(), left_of_statement()), turn.moment);
+      sections_ = find_holders(
+          claimant_tag(request_.name.hash, tenure_of(held.holder, turn.stored.acquired)),
+          AccessExclusiveLock);
+    }
+    keep_holders(&sections_, [](const VirtualTransactionId& id) { return !is_gone(id); });
+    return sections_.count > 0 && turn.moment.now_ms < sections_end_;
+  }
 
   // Seen by the holder, who is asked to give the key back, and by those who want to wait as well.
   void show() {
@@ -218,6 +248,9 @@ class Waiter {
   bool first_ = false;
   bool shown_ = false;
   Asking asking_;
+  Holders sections_ = {};
+  int64_t sections_of_ = 0;  // the first counter of their delegation
+  int64_t sections_end_ = 0;
 };
 
 }  // namespace

@@ -23,6 +23,16 @@ const char* literal(std::string_view bytes) {
   return quote_literal_cstr(TextDatumGetCString(text_datum(bytes)));
 }
 
+// A node's answer lies in memory, so a read without max asks for so many rows at a time.
+int64_t page_size(int64_t max) { return max == greatest_number ? 1000 : max; }
+
+[[noreturn]] void raise_log_changed() {
+  ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+                  errmsg("log was trimmed or deleted while it was read from another node"),
+                  errhint("Retry the read.")));
+  pg_unreachable();
+}
+
 // Citus forwards only the plainest form of a call, so the coordinator gets the others. False if the
 // key is not to be read from another node.
 bool read_elsewhere(const RecordName& name, int64_t from, int64_t to, int64_t max, Rows* rows) {
@@ -31,17 +41,36 @@ bool read_elsewhere(const RecordName& name, int64_t from, int64_t to, int64_t ma
   if (reach.nodes == NIL) {
     return false;
   }
-  NodeRows others;
-  others.read(reach.nodes,
-              psprintf("SELECT * FROM fence.oplog_read(%s, %s, " INT64_FORMAT ", " INT64_FORMAT
-                       ", " INT64_FORMAT ")",
-                       literal(name.ns), literal(name.key), from, to, max),
-              rows->columns(), CurrentMemoryContext);
-  Datum values[3];
-  bool nulls[3];
-  while (others.next(values, nulls)) {
-    rows->add(values, nulls);
+  const int64_t page = page_size(max);
+  // Each page has its own snapshot. So it begins with the last entry of the one before, and a trim
+  // in between cannot leave a gap unnoticed.
+  Maybe<int64_t> last_epoch;
+  const auto read_page = [&] {
+    NodeRows others;
+    others.read(reach.nodes,
+                psprintf("SELECT * FROM fence.oplog_read(%s, %s, " INT64_FORMAT ", " INT64_FORMAT
+                         ", " INT64_FORMAT ")",
+                         literal(name.ns), literal(name.key), from, to, page),
+                rows->columns(), CurrentMemoryContext);
+    Datum values[3];
+    bool nulls[3];
+    const auto epoch = [&] { return nulls[1] ? -1 : DatumGetInt64(values[1]); };
+    int64_t count = last_epoch.known ? 1 : 0;
+    if (last_epoch.known && (!others.next(values, nulls) || DatumGetInt64(values[0]) != from ||
+                             epoch() != last_epoch.value)) {
+      raise_log_changed();
+    }
+    for (; others.next(values, nulls); ++count) {
+      rows->add(values, nulls);
+      from = DatumGetInt64(values[0]);
+      last_epoch = epoch();
+    }
+    return count == page && page < max;
+  };
+  RowMemory memory;
+  while (memory.run(read_page)) {
   }
+  memory.end();
   return true;
 }
 
@@ -53,7 +82,7 @@ FENCE_FUNCTION(fence_pg_read) {
   const RecordName name = arguments.record_name();
   const int64_t from = arguments.number_or(2, reasons::bad_range, 0);
   const int64_t to = arguments.number_or(3, reasons::bad_range, greatest_number);
-  int64_t left = arguments.number_or(4, reasons::bad_range, 1000);
+  int64_t left = arguments.number_or(4, reasons::bad_range, greatest_number);
   check_may_read(name.ns);
   Rows rows(fcinfo);
   if (relations().record.spread == Spread::nodes && read_elsewhere(name, from, to, left, &rows)) {
@@ -71,8 +100,6 @@ FENCE_FUNCTION(fence_pg_read) {
 // oplog_keys: the keys of a namespace, in byte order.
 
 namespace {
-
-constexpr int64_t default_max = 1000;
 
 bool begins_with(std::string_view text, std::string_view prefix) {
   return text.size() >= prefix.size() && text.substr(0, prefix.size()) == prefix;
@@ -147,6 +174,27 @@ List* gather_keys(std::string_view ns, std::string_view prefix, std::string_view
   return keys;
 }
 
+void add_spread_keys(std::string_view ns, std::string_view prefix, std::string_view after,
+                     int64_t max, Rows* rows) {
+  const int64_t page = page_size(max);
+  char last[longest_key];
+  const auto add_page = [&] {
+    const List* keys = gather_keys(ns, prefix, after, page, rows->columns());
+    for (int i = 0; i < Min(list_length(keys), page); ++i) {
+      Datum key = PointerGetDatum(list_nth(keys, i));
+      bool is_null = false;
+      rows->add(&key, &is_null);
+      const std::string_view bytes = bytes_of(key);
+      after = {static_cast<char*>(std::memcpy(last, bytes.data(), bytes.size())), bytes.size()};
+    }
+    return list_length(keys) >= page && page < max;
+  };
+  RowMemory memory;
+  while (memory.run(add_page)) {
+  }
+  memory.end();
+}
+
 }  // namespace
 
 // (namespace, prefix, after, max) -> (key)
@@ -155,16 +203,11 @@ FENCE_FUNCTION(fence_pg_keys) {
   const std::string_view ns = arguments.ns();
   const std::string_view prefix = arguments.name_prefix(1, reasons::bad_prefix);
   const std::string_view after = arguments.name_prefix(2, reasons::bad_after);
-  int64_t left = arguments.number_or(3, reasons::bad_max, default_max);
+  int64_t left = arguments.number_or(3, reasons::bad_max, greatest_number);
   check_may_read(ns);
   Rows rows(fcinfo);
   if (relations().record.spread == Spread::nodes) {
-    const List* keys = gather_keys(ns, prefix, after, left, rows.columns());
-    for (int i = 0; i < Min(list_length(keys), left); ++i) {
-      Datum key = PointerGetDatum(list_nth(keys, i));
-      bool is_null = false;
-      rows.add(&key, &is_null);
-    }
+    add_spread_keys(ns, prefix, after, left, &rows);
     return 0;
   }
   KeyScan scan(relations().record, ns, prefix, after);

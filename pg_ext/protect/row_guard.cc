@@ -15,13 +15,16 @@
 #include "pg_ext/shard/shard_store.h"
 #include "pg_ext/state/subscription.h"
 #include "pg_ext/table/relations.h"
+#include "pg_ext/txn/access.h"
 #include "pg_ext/txn/transaction.h"
 
 extern "C" {
 #include "commands/trigger.h"
 #include "replication/logicalworker.h"
+#include "utils/acl.h"
 #include "utils/datum.h"
 #include "utils/guc.h"
+#include "utils/syscache.h"
 #include "utils/uuid.h"
 }
 
@@ -271,6 +274,26 @@ const Reason& why_not_open(const ProtectedTable& table) {
   return table.shards > 0 ? reasons::shard_not_asserted : reasons::no_space_of_table;
 }
 
+bool may_session_read_rows(Oid oid) {
+  HeapTuple table = SearchSysCache1(RELOID, ObjectIdGetDatum(oid));
+  if (!HeapTupleIsValid(table)) {
+    return false;
+  }
+  const bool has_row_security = reinterpret_cast<Form_pg_class>(GETSTRUCT(table))->relrowsecurity;
+  ReleaseSysCache(table);
+  return !has_row_security && pg_class_aclcheck(oid, GetOuterUserId(), ACL_SELECT) == ACLCHECK_OK;
+}
+
+// Omits the row's key if the session's role could not have read it. That role counts because a
+// cascade runs as the table's owner.
+Refusal for_session(const ProtectedTable& table, Refusal refusal) {
+  if (layer(Layer::key_hidden) && !may_session_read(table.ns()) &&
+      !may_session_read_rows(table.root)) {
+    refusal.key = {};
+  }
+  return refusal;
+}
+
 // Whether a write without an assertion may go on. If it is reported, then with that warning.
 bool passes(const TriggerData* trigger, const ProtectedTable& table, Refusal warning) {
   UnassertedWrite write;
@@ -280,7 +303,7 @@ bool passes(const TriggerData* trigger, const ProtectedTable& table, Refusal war
   const Outcome outcome = judge_unasserted(write, table.inserts, table.mode);
   if (outcome == Outcome::reported && note_warned_write(table.root)) {
     warning.fault = get_rel_name(table.root);
-    raise_warning(warning);
+    raise_warning(for_session(table, warning));
   }
   return outcome != Outcome::refused;
 }
@@ -306,7 +329,7 @@ void check_key(const TriggerData* trigger, const ProtectedTable& table, TupleTab
     refusal.shard = shard_of(key, table.shards);
   }
   note_refusal(refusal);
-  raise_for(trigger->tg_relation, refusal);
+  raise_for(trigger->tg_relation, for_session(table, refusal));
 }
 
 void check_row(const TriggerData* trigger, const ProtectedTable& table) {

@@ -25,7 +25,7 @@ enum class Right : unsigned char { read, write };
 enum Column { column_role, column_namespace, column_may_write, column_count };
 static_assert(column_count == access_columns, "as many as the table has");
 
-bool gives(TupleTableSlot* row, std::string_view ns, Right right) {
+bool gives(TupleTableSlot* row, Oid role, std::string_view ns, Right right) {
   slot_getallattrs(row);
   if (right == Right::write && !DatumGetBool(row->tts_values[column_may_write])) {
     return false;
@@ -37,30 +37,30 @@ bool gives(TupleTableSlot* row, std::string_view ns, Right right) {
       return false;
     }
   }
-  return has_privs_of_role(GetUserId(), DatumGetObjectId(row->tts_values[column_role]));
+  return has_privs_of_role(role, DatumGetObjectId(row->tts_values[column_role]));
 }
 
-bool has_grant(IndexScan* scan, std::string_view ns, Right right) {
+bool has_grant(IndexScan* scan, Oid role, std::string_view ns, Right right) {
   scan->begin(SnapshotSelf);
   bool found = false;
   while (!found && scan->next()) {
-    found = gives(scan->row(), ns, right);
+    found = gives(scan->row(), role, ns, right);
   }
   scan->end();
   return found;
 }
 
-bool is_granted(std::string_view ns, Right right) {
+bool is_granted(Oid role, std::string_view ns, Right right) {
   IndexScan named(relations().access, &OwnTable::second);
   named.equal(ns);
-  const bool found = has_grant(&named, ns, right);
+  const bool found = has_grant(&named, role, ns, right);
   named.forget_keys();  // a view asks about any number of namespaces in one memory context
   if (found) {
     return true;
   }
   IndexScan for_all(relations().access, &OwnTable::second);
   for_all.is_null();
-  return has_grant(&for_all, ns, right);
+  return has_grant(&for_all, role, ns, right);
 }
 
 struct Answer {
@@ -71,9 +71,8 @@ struct Answer {
 };
 RecentAnswers<Answer, longest_name> answers;
 
-bool may(std::string_view ns, Right right) {
+bool may(std::string_view ns, Right right, Oid role = GetUserId()) {
   AcceptInvalidationMessages();  // what was revoked holds in open transactions, too
-  const Oid role = GetUserId();
   const Oid table = relations().access.table;
   const Answer* known = answers.find(ns, [&](const Answer& one) {
     return one.role == role && one.right == right &&
@@ -83,8 +82,8 @@ bool may(std::string_view ns, Right right) {
     return known->yes;
   }
   const uint64_t generation = settings_generation();
-  const bool yes =
-      compat::owns_relation(table, role) || is_granted(ns, right) || !layer(Layer::access_check);
+  const bool yes = compat::owns_relation(table, role) || is_granted(role, ns, right) ||
+                   !layer(Layer::access_check);
   answers.keep(ns, {role, generation, right, yes});
   return yes;
 }
@@ -105,6 +104,8 @@ void check_right(std::string_view ns) {
 }  // namespace
 
 bool may_read(std::string_view ns) { return may(ns, Right::read); }
+
+bool may_session_read(std::string_view ns) { return may(ns, Right::read, GetOuterUserId()); }
 
 bool may_write(std::string_view ns) { return may(ns, Right::write); }
 

@@ -11,6 +11,8 @@ namespace fence {
 // owner of Fence's tables may; others as fence_grant_writer and fence_grant_reader say.
 bool may_read(std::string_view ns);
 bool may_write(std::string_view ns);
+// The same for the role that logged in, or that SET ROLE chose.
+bool may_session_read(std::string_view ns);
 
 // First thing in every call that writes, after its ZF010: 42501 where the role may not,
 // 25006 in a read-only transaction or on a standby, ZF007 in a copy of the database.

@@ -35,10 +35,16 @@ NEEDS_EXTENSION = {
     "shards_arguments": "shards",
     "shards_assert": "shards",
     "shards_claims": "shards",
+    "shards_types": "shards",
     "sweep_extension": "modes, shards, and ZF012 for fence_sweep inside a block",
     "transaction_doomed": "ZF009: a refusal that a savepoint swallows does not prevent the commit",
 }
-EXCLUDED = {"sql": NEEDS_EXTENSION, "sql_pinned": NEEDS_EXTENSION}
+# The files that need ALTER EXTENSION fence UPDATE, each with what the last release's schema lacks.
+NEEDS_UPDATE = {
+    "read_all": "NULL as the default of max",
+    "shards_types": "the overloads of the shard calls",
+}
+EXCLUDED = {"sql": NEEDS_EXTENSION, "sql_pinned": NEEDS_EXTENSION, "not_upgraded": NEEDS_UPDATE}
 
 
 @pytest.fixture(name="engine")
@@ -88,7 +94,8 @@ def test_the_same_in_pglite(pglite, path):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("database, name", [("sql", name) for name in NEEDS_EXTENSION])
+@pytest.mark.parametrize("database, name", [(database, name) for database in ("sql", "not_upgraded")
+                                            for name in EXCLUDED[database]])
 def test_an_excluded_file_would_fail(engine, name):
     path, = run.find_files(run.HERE, [name])
     assert path.exists()

@@ -27,6 +27,7 @@
 \ir protect/protect.sql
 \ir protect/settings.sql
 \ir protect/partitions.sql
+\ir protect/names.sql
 \ir diagnose/shared/weaknesses.sql
 \ir diagnose/weaknesses.sql
 \ir admin/restricted.sql

@@ -98,7 +98,7 @@ void shard_of_key(sqlite3_context* context, int, sqlite3_value** values) {
   Failure failure;
   const CallScope scope(connection, &failure, WhenDoomed::answered, Intent::asks);
   if (!scope.entered() || !read_name(values[0], reasons::bad_space, &name, &failure) ||
-      !read_text_key(values[1], reasons::bad_key, &key, &failure) ||
+      !read_key(values[1], connection->key_digits, &key, &failure) ||
       !look_at_control(connection, &control, &failure) ||
       !read_space(connection, control.seal_key, name, &space, &failure)) {
     failure.raise(context);

@@ -1,8 +1,8 @@
--- Drivers send integers and UUIDs with their types, and PostgreSQL casts neither to text. Each
--- function that traits.sql marks gets an overload for every other type of its key and writer. The
--- planner inlines it. An untyped argument still resolves to text, which is the preferred string
--- type. An upgrade runs this again, and creates only the overloads that are missing or whose
--- defaults have changed.
+-- Drivers send integers and UUIDs with their types, and PostgreSQL casts neither to text, nor a
+-- bigint to an integer. Each function that traits.sql marks gets an overload for every other type
+-- of its key, writer, executor and shard. The planner inlines it. An untyped argument still
+-- resolves to text, which is the preferred string type. An upgrade runs this again, and creates
+-- only the overloads that are missing or whose defaults have changed.
 DO $$
 DECLARE
   one record;
@@ -17,15 +17,16 @@ BEGIN
         FROM unnest(p.proargtypes::oid[]) WITH ORDINALITY AS t(type, place)) AS call
     FROM fence_internal.traits() AS f
     JOIN pg_proc AS p ON p.proname = f.name,
-      LATERAL (SELECT DISTINCT regexp_replace(
-          regexp_replace(regexp_replace(pg_get_function_arguments(p.oid), E'\\m(key|keys) text\\M',
-          E'\\1 ' || k.type),
+      LATERAL (SELECT DISTINCT regexp_replace(regexp_replace(regexp_replace(
+          regexp_replace(pg_get_function_arguments(p.oid), k.pattern, k.replacement),
           E'\\m(writer|holder) text\\M', E'\\1 ' || w.type),
-          -- No array type is preferred, so an untyped array would be ambiguous. The namespace
-          -- decides.
-          '^namespace text(, keys (bigint|uuid))',
-          E'namespace character varying\\1')
-        FROM unnest('{text,bigint,uuid}'::text[]) AS k(type),
+          -- Neither an array type nor an integer type is preferred, so an untyped argument would be
+          -- ambiguous. The first argument decides.
+          '^namespace text(, keys (bigint|uuid))', E'namespace character varying\\1'),
+          '^space text(, shard bigint)', E'space character varying\\1')
+        FROM (VALUES ('^', ''),
+            (E'\\m(key|keys) text\\M|\\m(shard) integer\\M', E'\\1\\2 bigint'),
+            (E'\\m(key|keys|executor) text\\M', E'\\1 uuid')) AS k(pattern, replacement),
           unnest('{text,uuid}'::text[]) AS w(type)) AS a(arguments)
     WHERE f.overloaded AND p.pronamespace = 'fence'::regnamespace
       AND a.arguments NOT IN (

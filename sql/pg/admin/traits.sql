@@ -2,7 +2,8 @@
 -- administrators.
 --
 --   access      which grant includes it: 'read' (readers and writers) or 'write' (writers)
---   overloaded  it also takes integers and UUIDs as its key and writer (overloads.sql)
+--   overloaded  it also takes integers and UUIDs as its key, writer, executor and shard
+--               (overloads.sql)
 --   routed      Citus runs it on the node of its key (distribution.sql)
 CREATE FUNCTION fence_internal.traits()
 RETURNS TABLE(name name, access text, overloaded boolean, routed boolean)
@@ -54,17 +55,17 @@ BEGIN ATOMIC
     ('fence_assert',               'write', true,  false),
     ('fence_assert_many',          'write', true,  false),
     ('fence_assert_keys',          'write', true,  false),
-    ('fence_assert_shard',         'write', false, false),
+    ('fence_assert_shard',         'write', true,  false),
     ('fence_key',                  'read',  false, false),
     ('fence_protected',            'read',  false, false),
     ('fence_protected_settings',   'read',  false, false),
     -- Shards
-    ('executor_register',          'write', false, false),
-    ('executor_renew',             'write', false, false),
-    ('executor_deregister',        'write', false, false),
-    ('shard_release',              'write', false, false),
+    ('executor_register',          'write', true,  false),
+    ('executor_renew',             'write', true,  false),
+    ('executor_deregister',        'write', true,  false),
+    ('shard_release',              'write', true,  false),
     ('shard_rebalance',            'write', false, false),
-    ('shard_of',                   'read',  false, false),
+    ('shard_of',                   'read',  true,  false),
     ('fence_shard',                'read',  true,  false),
     ('shard_assignments',          'read',  false, false),
     ('executors',                  'read',  false, false),
@@ -78,7 +79,7 @@ BEGIN ATOMIC
     ('delegation_assert',          'write', true,  false),
     ('delegation_accept',          'write', true,  false),
     ('delegation_pending',         'write', true,  false),
-    ('home_of',                    'read',  false, false),
+    ('home_of',                    'read',  true,  false),
     ('membership_current',         'read',  false, false),
     ('delegations',                'read',  false, false),
     ('delegation_waiters',         'read',  false, false),

@@ -52,6 +52,7 @@ BEGIN ATOMIC
     format('CREATE EVENT TRIGGER %1$s ON ddl_command_end WHEN TAG IN (%2$s) EXECUTE FUNCTION fence_internal.%3$s();'
       ' ALTER EVENT TRIGGER %1$s ENABLE ALWAYS; ALTER EXTENSION fence ADD EVENT TRIGGER %1$s', g.name, g.tags, g.function)
   FROM (VALUES
+    ('fence_names', '''CREATE TABLE'', ''CREATE TABLE AS'', ''SELECT INTO'', ''ALTER TABLE'', ''ALTER INDEX'', ''CREATE SCHEMA'', ''ALTER SCHEMA''', 'guard_names', 'an unprotected table can take the name of a protected one'),
     ('fence_partitions', '''CREATE TABLE'', ''ALTER TABLE'', ''CREATE SCHEMA''', 'guard_partitions', 'new partitions of protected tables can be truncated (run fence_doctor again after the repair)'),
     ('fence_triggers', '''CREATE TRIGGER'', ''CREATE RULE''', 'guard_triggers', 'any role with the TRIGGER privilege can replace fence_truncate')
   ) AS g(name, tags, function, harm)
@@ -65,7 +66,7 @@ BEGIN ATOMIC
   UNION ALL
   SELECT 'event_trigger_weak', format('event trigger %s', t.evtname), NULL, format('ALTER EVENT TRIGGER %I ENABLE ALWAYS', t.evtname)
   FROM pg_catalog.pg_event_trigger AS t
-  WHERE t.evtname IN ('fence_partitions', 'fence_triggers', 'fence_guard_ddl', 'fence_guard_detach', 'fence_guard_drop', 'fence_guard_rewrite') AND t.evtenabled <> 'A';
+  WHERE t.evtname IN ('fence_names', 'fence_partitions', 'fence_triggers', 'fence_guard_ddl', 'fence_guard_detach', 'fence_guard_drop', 'fence_guard_rewrite') AND t.evtenabled <> 'A';
 END;
 COMMENT ON FUNCTION fence_internal.extension_faults() IS
 'Returns fence_doctor findings about the extension''s dump settings and event triggers';

@@ -31,7 +31,7 @@ RETURNS boolean LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_publish';
 COMMENT ON FUNCTION fence.fenced_publish(text, text, bigint, text, text, text, bigint) IS
 'Moves the entries of a staged key to a key that has never had an entry, deletes the staged key, and returns true (also for a retry); it returns false if the target already has a log. The caller must own the target, and the staged key too if that has an owner. Raises ZF013 unless the staged log is exactly idx 1 to expected_last, ZF012 inside a transaction block, and the ownership errors of fenced_append.';
 
-CREATE FUNCTION fence.oplog_keys(namespace text, prefix text DEFAULT '', after text DEFAULT NULL, max bigint DEFAULT 1000)
+CREATE FUNCTION fence.oplog_keys(namespace text, prefix text DEFAULT '', after text DEFAULT NULL, max bigint DEFAULT NULL)
 RETURNS TABLE(key text) STABLE LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_keys';
 COMMENT ON FUNCTION fence.oplog_keys(text, text, text, bigint) IS
-'Returns up to max undeleted keys of the namespace (1000 if NULL) that start with prefix, in byte order, from the caller''s snapshot. To get the next page, pass the last key as after.';
+'Returns up to max undeleted keys of the namespace (all if NULL) that start with prefix, in byte order, from the caller''s snapshot. To get the next page, pass the last key as after.';

@@ -1,0 +1,53 @@
+-- An event trigger that is always on. It notices a table that takes the registered name of a
+-- protected one, as in a swap by two renames, so that the commit can check its protection.
+
+CREATE INDEX protected_name ON fence_internal.protected(protected_as COLLATE "C");
+
+CREATE FUNCTION fence_internal.note_taken_name(command pg_ddl_command, relation oid) RETURNS void
+STRICT LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_note_taken_name';
+COMMENT ON FUNCTION fence_internal.note_taken_name(pg_ddl_command, oid) IS
+'If the command gave the table its name, makes COMMIT raise ZF020 while the table has that name and is not protected';
+
+-- The name of a dropped table is free, because a tool that resets a database replays the migrations.
+-- Its OID may be another table's after a restore, so the trigger tells whether it still exists.
+CREATE FUNCTION fence_internal.guard_names() RETURNS event_trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off
+SET quote_all_identifiers = off SET enable_seqscan = off AS $$
+DECLARE
+  changed record;
+  relation oid;
+BEGIN
+  FOR changed IN
+    SELECT d.command, d.object_type, d.objid, d.object_identity FROM pg_event_trigger_ddl_commands() AS d
+    WHERE d.object_type IN ('table', 'schema')
+  LOOP
+    FOR relation IN
+      SELECT named.oid
+      FROM (SELECT changed.objid, changed.object_identity WHERE changed.object_type = 'table'
+        UNION ALL
+        SELECT c.oid, format('%s.%I', changed.object_identity, c.relname) FROM pg_class AS c
+        WHERE TG_TAG = 'ALTER SCHEMA' AND c.relnamespace = changed.objid AND c.relkind IN ('r', 'p')
+      ) AS named(oid, name)
+      WHERE (SELECT true FROM fence_internal.protected AS p
+        WHERE p.protected_as COLLATE "C" = named.name AND p.relation <> named.oid
+          AND (SELECT true FROM pg_trigger AS g WHERE g.tgrelid = p.relation AND g.tgname = 'fence_rows')
+        LIMIT 1)
+    LOOP
+      BEGIN
+        PERFORM fence_internal.note_taken_name(changed.command, relation);
+      EXCEPTION WHEN undefined_file THEN
+        RAISE WARNING 'could not check that table % is protected because Fence''s library is missing', relation::regclass
+          USING HINT = 'Reinstall the library, then run fence_doctor.';
+      END;
+    END LOOP;
+  END LOOP;
+END
+$$;
+COMMENT ON FUNCTION fence_internal.guard_names() IS
+'Event trigger function that notes the tables that take the registered name of a protected table';
+-- ALTER INDEX can rename a table too.
+CREATE EVENT TRIGGER fence_names ON ddl_command_end
+WHEN TAG IN ('CREATE TABLE', 'CREATE TABLE AS', 'SELECT INTO', 'ALTER TABLE', 'ALTER INDEX', 'CREATE SCHEMA', 'ALTER SCHEMA')
+EXECUTE FUNCTION fence_internal.guard_names();
+ALTER EVENT TRIGGER fence_names ENABLE ALWAYS;
+COMMENT ON EVENT TRIGGER fence_names IS 'Refuses to commit an unprotected table under the name of a protected one';
