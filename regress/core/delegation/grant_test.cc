@@ -139,5 +139,13 @@ TEST(Grant, to_the_same_request_is_repeated_until_its_deadline) {
         Effects::database);
 }
 
+TEST(Sections, get_half_of_the_waiters_time_and_at_most_five_seconds) {
+  Moment moment;
+  moment.now_ms = 7;
+  EXPECT_EQ(sections_end(0, moment), 7);
+  EXPECT_EQ(sections_end(800, moment), 407);
+  EXPECT_EQ(sections_end(most_wait_ms, moment), 5007);
+}
+
 }  // namespace
 }  // namespace fence::test

@@ -169,19 +169,80 @@ TEST(Register, P27_after_the_lease_lapsed_keeps_what_nobody_took) {
   EXPECT_EQ(scene.epochs(), std::vector<int64_t>(4, 0));
 }
 
-TEST(Register, L52_after_a_long_outage_gives_to_who_comes_and_evicts_the_others) {
-  ShardScene scene(4);
-  scene.enter(1);
-  scene.enter(2);
-  rebalance(scene.now_ms, &scene.space);
-  scene.now_ms += 100;
-  settle(scene.now_ms, &scene.space);
+// Executors 1 and 2 have two shards each, and their leases end together.
+class Outage : public testing::Test {
+ protected:
+  Outage() {
+    scene.enter(1);
+    scene.enter(2);
+    scene.space.revoke_ms = 0;
+    rebalance(scene.now_ms, &scene.space);
+  }
+
+  ShardScene scene{4};
+};
+
+TEST_F(Outage, L52_the_others_keep_their_shards_and_epochs_if_they_return_in_half_a_lease) {
+  const std::vector<int64_t> before = scene.epochs();
   scene.now_ms += 3'600'000;
   EXPECT_EQ(scene.enter(2), nullptr);
-  EXPECT_EQ(scene.owned_by(2), 4);
-  EXPECT_EQ(scene.executor(1).tenure, Tenure::lapsed);
+  scene.now_ms += 499;
+  EXPECT_EQ(rebalance(scene.now_ms, &scene.space), 0);
+  EXPECT_EQ(scene.call_renew(1), nullptr);
+  EXPECT_EQ(scene.owned_by(1), 2);
+  EXPECT_EQ(scene.epochs(), before);
   EXPECT_EQ(scene.renew(3), &reasons::lease_unknown);
   EXPECT_EQ(scene.index(3), no_executor) << "an unknown one creates no lease";
+}
+
+TEST_F(Outage, one_that_does_not_return_loses_them_then) {
+  scene.now_ms += 3'600'000;
+  scene.enter(2);
+  scene.now_ms += 499;
+  scene.enter(2);
+  EXPECT_EQ(scene.owned_by(2), 2);
+  scene.now_ms += 1;
+  scene.call_renew(2);
+  EXPECT_EQ(scene.owned_by(2), 4);
+  EXPECT_EQ(scene.executor(1).tenure, Tenure::lapsed);
+}
+
+TEST_F(Outage, a_dead_one_is_not_awaited_twice_by_one_that_is_always_late) {
+  for (const int owned : {2, 4}) {
+    scene.now_ms += 1000;
+    scene.enter(2);
+    EXPECT_EQ(scene.owned_by(2), owned);
+  }
+}
+
+TEST_F(Outage, one_whose_lease_ended_half_a_lease_earlier_is_not_awaited) {
+  scene.now_ms += 500;
+  scene.renew(2);
+  scene.now_ms += 1000;
+  scene.enter(2);
+  EXPECT_EQ(scene.owned_by(2), 4);
+}
+
+TEST_F(Outage, one_whose_lease_ended_a_little_later_than_that_is) {
+  scene.now_ms += 499;
+  scene.renew(2);
+  scene.now_ms += 1000;
+  scene.enter(2);
+  EXPECT_EQ(scene.owned_by(2), 2);
+}
+
+TEST_F(Outage, a_new_executor_awaits_nobody) {
+  scene.now_ms += 1000;
+  scene.enter(3);
+  EXPECT_EQ(scene.owned_by(3), 4);
+}
+
+TEST_F(Outage, there_was_none_if_a_lease_is_running) {
+  scene.now_ms += 999;
+  scene.enter(3);
+  scene.now_ms += 1;
+  scene.enter(2);
+  EXPECT_EQ(scene.owned_by(1), 0);
 }
 
 TEST(Register, stops_at_a_thousand_executors) {

@@ -21,6 +21,8 @@ WRITES = ["UPDATE public.job SET v = 2", "TRUNCATE public.job", "TRUNCATE tenant
 GUARDED = {
     "guard_triggers": [REPLACE("public.job")],
     "guard_partitions": [f"{NEW_PARTITION}; TRUNCATE tenant.own_3"],
+    # It refuses at COMMIT, whatever the role.
+    "guard_names": [],
     "guard_ddl": ["ALTER TABLE tenant.own DISABLE TRIGGER fence_rows", REPLACE("tenant.own_1"),
                   "ALTER TABLE tenant.own DETACH PARTITION tenant.own_1",
                   "ALTER TABLE tenant.own ATTACH PARTITION tenant.filled FOR VALUES IN (2)",

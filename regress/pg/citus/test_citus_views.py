@@ -81,6 +81,19 @@ def test_role_sees_its_namespaces_on_each_node(cluster: Cluster) -> None:
         session.execute("TABLE fence.oplog_status")
 
 
+@pytest.mark.parametrize("count", [1000, 1999, 2500])
+def test_reads_without_max_return_every_page(cluster: Cluster, count: int) -> None:
+    cluster.claim(1)
+    cluster.ask("SELECT fence.fenced_append_many('n', %s, 1, %s, %s, %s)", cluster.key, owner(1),
+                list(range(count)), [b"p"] * count)
+    assert cluster.ask("SELECT array_agg(idx) FROM fence.oplog_read('n', %s)",
+                       cluster.key) == list(range(count))
+    keys = [f"{i:04}" for i in range(count)]
+    for key in keys:
+        cluster.ask("SELECT fence.oplog_metadata_upsert('many', %s, 1, %s)", key, owner(1))
+    assert cluster.ask("SELECT array_agg(key) FROM fence.oplog_keys('many')") == keys
+
+
 def test_node_that_is_down_fails_only_the_reads_that_need_it(cluster: Cluster) -> None:
     cluster.claim(1)
     other = cluster.nodes()[1]

@@ -83,6 +83,8 @@ EXTENSION = [
           "would not be detected as a copy", "between"),
     Case("event_trigger_missing", "ALTER EXTENSION fence DROP EVENT TRIGGER fence_triggers; DROP EVENT TRIGGER fence_triggers;",
          [("error", "event trigger fence_triggers", "is missing")], name="triggers"),
+    Case("event_trigger_missing", "ALTER EXTENSION fence DROP EVENT TRIGGER fence_names; DROP EVENT TRIGGER fence_names;",
+         [("error", "event trigger fence_names", "is missing, so an unprotected table")], name="names"),
     Case("event_trigger_missing", "ALTER EXTENSION fence DROP EVENT TRIGGER fence_partitions; DROP EVENT TRIGGER fence_partitions;",
          [("error", "event trigger fence_partitions", "is missing, so new partitions")]),
     Case("event_trigger_missing",

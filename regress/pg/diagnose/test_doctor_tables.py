@@ -31,7 +31,8 @@ TABLES = [
     Case("renamed", "ALTER TABLE shop.events SET SCHEMA other;",
          [("warning", "table other.events", "was named shop.events when it was protected")],
          setup="CREATE SCHEMA other;", undo="DROP SCHEMA other CASCADE;", name="moved"),
-    Case("impostor", "ALTER TABLE shop.orders RENAME TO old; CREATE TABLE shop.orders(LIKE shop.old);",
+    Case("impostor", "ALTER EVENT TRIGGER fence_names DISABLE; ALTER TABLE shop.orders RENAME TO old;"
+         " CREATE TABLE shop.orders(LIKE shop.old); ALTER EVENT TRIGGER fence_names ENABLE ALWAYS;",
          [("error", "table shop.old", "another relation now has that name")], name="P27"),
     Case("key_dropped", "ALTER TABLE shop.orders DROP COLUMN id;",
          [("error", "table shop.orders", "no longer has its key column id")]),

@@ -5,9 +5,9 @@
 \set VERBOSITY terse
 SET search_path = fence, public;
 
--- The types of key and writer that the overloaded functions take.
+-- The types of key, writer, executor and shard that the overloaded functions take.
 SELECT DISTINCT string_agg(array_to_string(ARRAY(
-    SELECT t[1] FROM regexp_matches(pg_get_function_arguments(oid), '\m(?:keys?|writer|holder) ([^,]+)', 'g') AS t), '/') COLLATE "C", ' '
+    SELECT t[1] FROM regexp_matches(pg_get_function_arguments(oid), '\m(?:keys?|writer|holder|executor|shard) ([^,]+)', 'g') AS t), '/') COLLATE "C", ' '
   ORDER BY pg_get_function_arguments(oid) COLLATE "C") AS types
 FROM pg_proc JOIN fence_internal.traits() ON name = proname AND overloaded
 WHERE pronamespace = 'fence'::regnamespace GROUP BY proname ORDER BY 1;

@@ -18,18 +18,21 @@ DECLARE
   relation oid;
 BEGIN
   FOR changed IN
-    SELECT d.command, d.object_type, d.objid, d.object_identity FROM pg_event_trigger_ddl_commands() AS d
+    SELECT d.command, d.object_type, d.objid FROM pg_event_trigger_ddl_commands() AS d
     WHERE d.object_type IN ('table', 'schema')
   LOOP
     FOR relation IN
-      SELECT named.oid
-      FROM (SELECT changed.objid, changed.object_identity WHERE changed.object_type = 'table'
+      SELECT c.oid
+      FROM (SELECT oid, relname, relnamespace FROM pg_class WHERE changed.object_type = 'table' AND oid = changed.objid
         UNION ALL
-        SELECT c.oid, format('%s.%I', changed.object_identity, c.relname) FROM pg_class AS c
-        WHERE TG_TAG = 'ALTER SCHEMA' AND c.relnamespace = changed.objid AND c.relkind IN ('r', 'p')
-      ) AS named(oid, name)
+        SELECT oid, relname, relnamespace FROM pg_class
+        WHERE TG_TAG = 'ALTER SCHEMA' AND relnamespace = changed.objid AND relkind IN ('r', 'p')
+      ) AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace
       WHERE (SELECT true FROM fence_internal.protected AS p
-        WHERE p.protected_as COLLATE "C" = named.name AND p.relation <> named.oid
+        -- 0.4.0 stored needless quotes under quote_all_identifiers.
+        WHERE p.protected_as COLLATE "C" IN (format('%I.%I', n.nspname, c.relname),
+            format('"%s"."%s"', replace(n.nspname, '"', '""'), replace(c.relname, '"', '""')))
+          AND p.relation <> c.oid
           AND (SELECT true FROM pg_trigger AS g WHERE g.tgrelid = p.relation AND g.tgname = 'fence_rows')
         LIMIT 1)
     LOOP
