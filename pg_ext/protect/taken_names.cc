@@ -1,7 +1,7 @@
 // A table that takes the registered name of a protected one must be protected by the commit.
 // Otherwise the application's statements would reach it unchecked.
 #include "core/base/layer.h"
-#include "pg_ext/base/record_name.h"
+#include "pg_ext/call/arguments.h"
 #include "pg_ext/call/failure.h"
 #include "pg_ext/table/relations.h"
 

@@ -4,7 +4,6 @@ import pytest
 from scene import Scene
 
 TABLE = """SET search_path = public, fence;
-    SELECT fence_namespace_set('mail', 'required', false, 's');
     CREATE TABLE person(id text NOT NULL) PARTITION BY LIST (id);
     CREATE TABLE others PARTITION OF person DEFAULT; INSERT INTO person VALUES ('ann@example.org')"""
 
@@ -13,6 +12,7 @@ TABLE = """SET search_path = public, fence;
 def test_only_the_refusal_log_has_the_key(home: Scene, by: str) -> None:
     role, db = home.writer_role()
     home.ask("SELECT fence.shard_space_create('s', 4)")
+    home.ask("SELECT fence.fence_namespace_set('mail', 'required', false, 's')")
     home.observer.execute(f"""{TABLE}; GRANT DELETE ON person TO {role};
         SELECT fence_protect('person', 'mail', '["id"]', by => '{by}')""")
 
