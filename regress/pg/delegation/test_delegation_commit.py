@@ -115,7 +115,7 @@ def test_next_holder_sees_a_commit_that_was_under_way(own, session):  # R23, R68
     by.execute("SET fence.commit_wait = '50ms'")
     assert outcome(lock.recall, by) == "55P03"
     assert lock.holder() == (lock.fingerprint(1), token, False)
-    waiting = Background(lambda: lock.grant(2, wait_ms=30_000, by=by))
+    waiting = Background(lambda: lock.grant(2, wait_ms=5000, by=by))
     wait_until(lambda: by.info.backend_pid in [pid for pid, _, _ in session.waiting()])
     assert (lock.value(), waiting.done(), commit.done()) == (None, False, False)
     own.conf(synchronous_standby_names="")

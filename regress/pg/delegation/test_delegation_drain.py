@@ -202,7 +202,7 @@ def test_frozen_holder_is_ended_for_who_waits_and_for_nobody_else(scene, lock, f
     by.execute("SET fence.evict_after = '100ms'")
     assert [outcome(lock.grant, 2, by=by) for _ in range(3)] == ["ZF016"] * 3
     assert scene.is_alive(frozen.pid) and lock.is_held_by(1, token)
-    granted = lock.grant(2, wait_ms=30_000, by=by)
+    granted = lock.grant(2, wait_ms=2000, by=by)
     assert granted.recovery is True
     scene.wait_for_exit(frozen.pid)
     lock.write(2, granted.token, "next")

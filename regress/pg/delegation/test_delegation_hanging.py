@@ -86,7 +86,7 @@ def test_holder_who_freezes_after_he_lost_the_key(lock, scene):
     lock.stage(1, token, "late", late)
     work = Background(lambda: late.execute("SELECT pg_advisory_lock_shared(7)"))
     wait_until(lambda: late.info.backend_pid in [pid for pid, *_ in scene.waiting()])
-    newer = lock.grant(2, wait_ms=10_000).token
+    newer = lock.grant(2, wait_ms=2000).token
     own = Background(lock.write, 2, newer, "own")
     gate.execute("SELECT pg_advisory_unlock(7)")
     work.get()
@@ -102,7 +102,7 @@ def test_so_is_one_whose_statement_outlasts_that_wait(lock, scene):
     lock.stage(1, token, "late", late)
     Background(late.execute, "SELECT pg_advisory_lock_shared(7)")
     wait_until(lambda: gate.execute("SELECT FROM pg_locks WHERE NOT granted").rowcount == 1)
-    own = Background(lock.write, 2, lock.grant(2, wait_ms=10_000).token, "own")
+    own = Background(lock.write, 2, lock.grant(2, wait_ms=2000).token, "own")
     wait_until(lambda: gate.execute("SELECT FROM pg_locks WHERE NOT granted").rowcount == 2)
     gate.execute("SELECT pg_advisory_unlock(7)")
     assert own.get(10) is None

@@ -36,9 +36,10 @@ SELECT nspname, nspowner::regrole FROM pg_namespace WHERE nspname ~ 'fence';
 DROP SCHEMA fence_internal;
 
 -- P48: nothing in the script gives way to what is there already. Objects of others, planted
--- where names are looked up, are not used.
+-- where names are looked up, are not used. An upgrade replaces overloads, which the server allows
+-- only for members of the extension.
 SELECT pg_read_file(setting || '/extension/fence--' || default_version || '.sql')
-  ~* 'OR\s+REPLACE|IF\s+NOT\s+EXISTS' AS gives_way
+  ~* 'OR\s+REPLACE(?! FUNCTION fence\.%I\()|IF\s+NOT\s+EXISTS' AS gives_way
 FROM pg_config, pg_available_extensions
 WHERE pg_config.name = 'SHAREDIR' AND pg_available_extensions.name = 'fence';
 CREATE FUNCTION public.format(text, VARIADIC text[]) RETURNS text
