@@ -1,6 +1,5 @@
 """What Fence stores of a protected table, and what fence_doctor finds, in any session."""
 import doctor
-import psycopg
 import pytest
 
 pytestmark = pytest.mark.parametrize("edition", doctor.BOTH, indirect=True, scope="module")
@@ -66,11 +65,5 @@ def test_a_name_that_0_4_0_has_stored_counts_with_or_without_quotes(db, edition,
     assert findings(db) == []
     db.execute("ALTER TABLE shop.orders RENAME TO old")
     assert [row[0] for row in findings(db)] == ["warning"]
-    create = "CREATE TABLE shop.orders(LIKE shop.old);"
-    if edition == "extension":
-        with pytest.raises(psycopg.Error, match="has taken the name of a protected table"):
-            db.execute(create)
-        create = (f"ALTER EVENT TRIGGER fence_names DISABLE; {create}"
-                  " ALTER EVENT TRIGGER fence_names ENABLE ALWAYS")
-    db.execute(create)
+    db.execute("CREATE TABLE shop.orders(LIKE shop.old)")
     assert [row[0] for row in findings(db)] == ["error"]

@@ -25,6 +25,10 @@ SWAPS = {
     "old_one_dropped": f"{SWAP}; DROP TABLE old",
     "old_one_unprotected": f"{SWAP}; SELECT fence_unprotect('old')",
     "quoted": f"SET LOCAL quote_all_identifiers = on; {SWAP}",
+    "as_0_4_0_stored_it": "ALTER TABLE fence_internal.protected DISABLE TRIGGER guard_rows;"
+                          """ UPDATE fence_internal.protected SET protected_as = '"app"."Job"';"""
+                          " ALTER TABLE fence_internal.protected ENABLE ALWAYS TRIGGER guard_rows;"
+                          + SWAP,
     "replica": f"SET LOCAL session_replication_role = replica; {SWAP}",
     "in_a_savepoint": f"DO 'BEGIN {SWAP}; EXCEPTION WHEN OTHERS THEN RAISE; END'"}
 CORRECT = {
