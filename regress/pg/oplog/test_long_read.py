@@ -8,7 +8,7 @@ from pgserver import Server
 from scene import Scene, owner
 
 ENTRIES, SIZE = 20_000, 1000
-# Stands in for a Citus coordinator whose only worker is another database. pg/citus has the real one.
+# Stands in for a Citus coordinator whose only worker is another database. pg/citus has a real one.
 # The setting test.between is a statement that the worker runs after it has answered.
 COORDINATOR = """
     CREATE EXTENSION dblink; CREATE VIEW fence_internal.distributed AS SELECT true;
@@ -74,7 +74,7 @@ def test_pages_join_without_a_gap_or_a_repeat(home: Scene, coordinator: Scene) -
 def test_a_trim_that_overtakes_the_read_is_an_error(home: Scene, coordinator: Scene) -> None:
     fill(home, 2500)
     for through, expected in (900, 2500), (2000, "40001"):
-        coordinator.ask("SELECT set_config('test.between', %s, false)",
-                        f"SELECT fence.fenced_drop_prefix('n', '{home.key}', 1, '{owner(1)}', {through})")
+        trim = f"SELECT fence.fenced_drop_prefix('n', '{home.key}', 1, '{owner(1)}', {through})"
+        coordinator.ask("SELECT set_config('test.between', %s, false)", trim)
         assert outcome(coordinator.ask, "SELECT count(*) FROM fence.oplog_read('n', %s)",
                        home.key) == expected

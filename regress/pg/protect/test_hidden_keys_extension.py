@@ -5,7 +5,8 @@ from scene import Scene
 
 TABLE = """SET search_path = public, fence;
     CREATE TABLE person(id text NOT NULL) PARTITION BY LIST (id);
-    CREATE TABLE others PARTITION OF person DEFAULT; INSERT INTO person VALUES ('ann@example.org')"""
+    CREATE TABLE others PARTITION OF person DEFAULT;
+    INSERT INTO person VALUES ('ann@example.org')"""
 
 
 @pytest.mark.parametrize("by", ["epoch", "shard", "delegation", "any"])

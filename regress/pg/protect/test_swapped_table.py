@@ -16,7 +16,8 @@ SWAPS = {
     "renames": SWAP,
     "as_an_index": f'{AWAY}; ALTER INDEX new RENAME TO "Job"',
     "create": f'{AWAY}; CREATE TABLE "Job"(LIKE old)',
-    "create_as": f'{AWAY}; CREATE TABLE "Job" AS TABLE old; ALTER TABLE "Job" ALTER id SET NOT NULL',
+    "create_as": f'{AWAY}; CREATE TABLE "Job" AS TABLE old;'
+                 ' ALTER TABLE "Job" ALTER id SET NOT NULL',
     "select_into": f'{AWAY}; SELECT * INTO "Job" FROM old; ALTER TABLE "Job" ALTER id SET NOT NULL',
     "set_schema": f'{AWAY}; ALTER TABLE next."Job" SET SCHEMA app',
     "schemas": "ALTER SCHEMA app RENAME TO former; ALTER SCHEMA next RENAME TO app",

@@ -7,6 +7,8 @@ from scene import Scene, owner
 
 EXECUTOR, WRITER = uuid.UUID(owner(1)), uuid.UUID(owner(2))
 TEXTS = ["", "::text", "::varchar"]
+NUMBERS = ["", "::smallint", "::integer", "::bigint"]
+WRITERS = [*TEXTS, "::uuid"]
 
 
 def test_a_writers_role_passes_uuids(scene: Scene) -> None:
@@ -14,7 +16,8 @@ def test_a_writers_role_passes_uuids(scene: Scene) -> None:
     role, db = scene.writer_role()
     scene.ask("SELECT fence.fence_grant_writer(%s)", role)
     for ids in itertools.product((EXECUTOR, str(EXECUTOR)), (WRITER, str(WRITER))):
-        lease = space.ask("SELECT fence.executor_register(%s, %s, %s, 'a')", space.name, *ids, by=db)
+        lease = space.ask("SELECT fence.executor_register(%s, %s, %s, 'a')", space.name, *ids,
+                          by=db)
         assert (lease["executor"], len(lease["shards"])) == (str(EXECUTOR), 64)
     me = space.name, EXECUTOR
     assert space.ask("SELECT fence.executor_renew(%s, %s)", *me, by=db)["shards"] == lease["shards"]
@@ -27,9 +30,9 @@ def test_a_writers_role_passes_uuids(scene: Scene) -> None:
 def test_no_mix_of_types_makes_an_assertion_ambiguous(scene: Scene) -> None:
     space = Space(scene.observer, shards=1)
     space.ask("SELECT fence.executor_register(%s, %s, %s, 'a')", space.name, EXECUTOR, WRITER)
-    numbers = ["", "::smallint", "::integer", "::bigint"]
-    for name, shard, epoch, writer in itertools.product(TEXTS, numbers, numbers, [*TEXTS, "::uuid"]):
+    for name, shard, epoch, writer in itertools.product(TEXTS, NUMBERS, NUMBERS, WRITERS):
         with scene.observer.transaction():
             space.ask(f"SELECT fence.fence_assert_shard('{space.name}'{name}, '0'{shard},"
                       f" '0'{epoch}, '{WRITER}'{writer})")
-            assert scene.ask("SELECT count(*) FROM fence.fence_holders WHERE pid = pg_backend_pid()")
+            assert scene.ask("SELECT count(*) FROM fence.fence_holders"
+                             " WHERE pid = pg_backend_pid()") == 1
