@@ -32,7 +32,7 @@ READS = {
                  f"SELECT last_idx FROM oplog_status WHERE {LOG}",
                  f"SELECT max(idx) FROM entry WHERE {LOG}"),
     "replay": ("1,000 entries by oplog_read", 8,
-               f"{ROWS} oplog_read('bench', 'read', ?1)",
+               f"{ROWS} oplog_read('bench', 'read', ?1, NULL, 1000)",
                f"{ROWS} entry WHERE {LOG} AND idx >= ?1 ORDER BY idx LIMIT 1000")}
 APPENDS = 1000  # in a round: enough for a checkpoint
 

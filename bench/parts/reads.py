@@ -36,7 +36,8 @@ def queries(entries: int, keys: int) -> dict[str, tuple[str, str, Arguments]]:
         "owners": both(OWNERS, "owner", "oplog_metadata",
                        lambda: [[key_of(number) for number in random.sample(range(keys), 10)]]),
         "replay": (ENTRIES.format("floor") + " AND idx >= %s ORDER BY idx LIMIT 1000",
-                   f"SELECT * FROM fence.oplog_read('{NAMESPACE}', '{key_of(0)}', %s)", some_idx)}
+                   f"SELECT * FROM fence.oplog_read('{NAMESPACE}', '{key_of(0)}', %s, NULL, 1000)",
+                   some_idx)}
 
 
 def compare(stage: Stage, query: tuple[str, str, Arguments], prepare: bool, rounds: int) -> Any:

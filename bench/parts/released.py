@@ -155,7 +155,9 @@ def tries_of(stage: Stage, report: Report, edition: str) -> Iterator[list[object
         if wins:
             holder.execute("COMMIT")
         plain, fence = callgrind.by_driver(stage, works, REPEATS).values()
-        if other.execute(probe).fetchone() != (wins, wins):
+        with other.transaction():
+            results = other.execute(probe).fetchone()
+        if results != (wins, wins):
             raise RuntimeError(f"the tries that were counted as a {case} had another result")
         yield [edition, case, plain, fence,
                report.note(f"{edition}.try_{case}.instructions_ratio", fence / plain)]

@@ -35,6 +35,15 @@ TEST_P(Logs, BufferIsBoundedAndReadHasNoGap) {
   EXPECT_EQ(entries[0].payload + entries[1].payload, "10001001");
 }
 
+TEST_P(Logs, ReadWithoutMaxGivesAllEntries) {
+  for (int idx = 1; idx <= 2500; ++idx) {
+    log.add("entry");
+  }
+  EXPECT_EQ(log.read().size(), 2500U);
+  log.commit();
+  EXPECT_EQ(read_log(admin, "n", "k").size(), 2500U);
+}
+
 TEST_P(Logs, ReplayHoldsFewLargeEntries) {
   for (int idx = 1; idx <= 1010; ++idx) {
     log.add(std::string(idx > 1001 && idx < 1010 ? 1 << 20 : 1, 'x'));

@@ -241,7 +241,7 @@ void Scene::protect(const std::string& by, const Database* where) const {
 
 Texts Scene::stored(const std::string& key) const {
   Texts payloads;
-  for (const Entry& entry : read_log(admin, "n", key, 0, SIZE_MAX)) {
+  for (const Entry& entry : read_log(admin, "n", key)) {
     payloads.push_back(entry.payload);
   }
   return payloads;

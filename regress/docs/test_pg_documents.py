@@ -65,4 +65,5 @@ def test_a_new_function_needs_a_new_session_after_the_upgrade_of_the_extension()
 
         assert_fails_as_shown(call, old_library)
         pooled.execute("SELECT fence.fence_acquire('wallets', 7, 0)")
-        assert server.sql(call) == "t"
+        with server.connect() as fresh, fresh.transaction():
+            assert fresh.execute(call).fetchone() == (True,)

@@ -191,7 +191,7 @@ def test_rails_repeats_a_call_from_its_cache_unless_exec_query_sends_it(orm_prog
         return epoch() - before - 1
 
     def epoch():
-        return int(database.rows("SELECT fence.fence_lock('wallets', 7) ->> 'epoch'")[0][0])
+        return int(database.rows("SELECT fence.fence_acquire('wallets', 7, 0) ->> 'epoch'")[0][0])
 
     methods = {"select_value": 1, "select_one": 1, "select_all": 1, "exec_query": 2}
     assert {method: epochs_taken_by(method) for method in methods} == methods

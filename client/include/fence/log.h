@@ -98,11 +98,11 @@ class Log {
     return std::forward<Effect>(effect)(receipt);
   }
 
-  // Up to max entries from an idx on, ascending: the committed ones, then the buffered ones.
-  // Reading committed ones also asks who owns the key, and may latch. What is buffered stays
-  // readable after the latch. DatabaseError if the committed ones end before last_idx(), unless
-  // that entry was trimmed.
-  std::vector<Entry> read(int64_t from_idx = 0, size_t max = 1000) const;
+  // All entries from an idx on, or the first max of them, ascending: the committed ones, then the
+  // buffered ones. Reading committed ones also asks who owns the key, and may latch. What is
+  // buffered stays readable after the latch. DatabaseError if the committed ones end before
+  // last_idx(), unless that entry was trimmed.
+  std::vector<Entry> read(int64_t from_idx = 0, size_t max = SIZE_MAX) const;
   // Calls visit for each entry from an idx on, as read() gives them. It fetches about 4 MiB at a
   // time, whatever the entries' sizes. No statement is open during visit, which may throw to stop.
   void replay(const Visit& visit, int64_t from_idx = 0) const;
@@ -135,7 +135,7 @@ class Log {
 
 // Committed entries as Log::read gives them, for anybody: claims nothing, takes no lock.
 std::vector<Entry> read_log(const Database& database, const std::string& ns, const std::string& key,
-                            int64_t from_idx = 0, size_t max = 1000);
+                            int64_t from_idx = 0, size_t max = SIZE_MAX);
 // Log::replay for anybody, through to_idx. Each page is read from a snapshot of its own.
 void replay_log(const Database& database, const std::string& ns, const std::string& key,
                 const Visit& visit, int64_t from_idx = 0, int64_t to_idx = INT64_MAX);

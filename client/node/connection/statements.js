@@ -100,8 +100,8 @@ const SQL = {
   // The server measures a large payload without fetching it. Beyond the page it is null.
   read: read('SELECT idx::text, epoch::text, CASE WHEN pg_catalog.sum(pg_catalog.length(payload))'
     + ` OVER (ROWS UNBOUNDED PRECEDING) - pg_catalog.length(payload) < ${PAGE_BYTES}`
-    + " THEN pg_catalog.encode(payload, 'base64') END FROM fence.oplog_read(?, ?, ?)",
-  'SELECT idx, epoch, payload FROM oplog_read(?, ?, ?)'),
+    + " THEN pg_catalog.encode(payload, 'base64') END FROM fence.oplog_read(?, ?, ?, NULL, 1000)",
+  'SELECT idx, epoch, payload FROM oplog_read(?, ?, ?, NULL, 1000)'),
   members: read(`SELECT key, CAST(epoch AS text) ${OWNERS} AND key >= 'member'`
     + ' ORDER BY since, key'),
   takenShards: read(`SELECT key ${OWNERS} AND key < 'member'`),

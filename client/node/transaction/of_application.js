@@ -181,7 +181,7 @@ class ApplicationTransactions {
     }
     return (async () => {
       lease.limits.guard();
-      // Only the extension refuses an assertion outside a transaction block.
+      // Only the extension refuses every assertion outside a transaction block.
       if (lease.session.calls.extension && !mayWrap(db)) return remember(await assert());
       const [xid] = await query(SQL.xid.pg, []);
       if (await assert() === xid) return remember(xid);

@@ -51,6 +51,11 @@ test('entries come back exact, in order and across pages', async (t) => {
   await owner.transaction(() => Promise.all(Array.from({ length: 1000 }, () => owner.append('x'))));
   assert.deepEqual((await entries(owner, 2)).map((entry) => Number(entry.idx)),
     Array.from({ length: 1002 }, (_, i) => i + 2));
+  let held = 0;  // What is yielded after the trim was on the first page.
+  for await (const { idx } of owner.read()) {
+    if (++held === 1) await owner.trim(idx + 1002n);
+  }
+  assert.equal(held, 1000);
 });
 
 test('a replay holds few large entries', async (t) => {
@@ -134,6 +139,16 @@ test('an entry that the owner did not append is a conflict', async (t) => {
   await ask(`SELECT fence.fenced_append_text('app', '${owner.key}', 1, '${owner.writer}', 1, 'x')`);
   await assert.rejects(owner.append('y'), Conflict);
   assert.equal(owner.loss.code, 'ZF013');
+});
+
+test('so is its repeat beside other writes, at the commit', async (t) => {
+  const owner = await own(t);
+  await ask(`SELECT fence.fenced_append_text('app', '${owner.key}', 1, '${owner.writer}', 1, 'x')`);
+  await assert.rejects(owner.transaction(async (db) => {
+    await owner.append('x');
+    await insert(db, owner.key, 'again');
+  }), Conflict);
+  assert.equal(owner.loss.detail.already_stored, true);
 });
 
 test('renewals outlast the lease, idle or busy, and notice a takeover', async (t) => {

@@ -63,6 +63,33 @@ async def test_a_replay_holds_few_large_entries(own, database, monkeypatch):
     assert [entry.payload for entry in (first, *rest)] == payloads[:7] + [b"last"]
 
 
+@everywhere
+@in_loop
+async def test_a_replay_holds_at_most_1000_entries(own, database):
+    async with own() as owner:
+        async with inside(owner.transaction()):
+            for _ in range(1001):
+                await do(owner.append(b""))
+        entries = owner.read()
+        await entries.__anext__() if inspect.isasyncgen(entries) else next(entries)
+        database.rows("SELECT fenced_drop_prefix('bank', '7', 1, ?, 1001)", owner.writer)
+        rest = [e async for e in entries] if inspect.isasyncgen(entries) else list(entries)
+    assert len(rest) == 999
+
+
+@everywhere
+@in_loop
+async def test_a_resend_beside_other_writes_is_a_conflict_at_the_commit(own, database):
+    with pytest.raises(fencedb.Conflict, match="already stored") as raised:
+        async with own() as owner:
+            database.rows("SELECT fenced_append_text('bank', '7', 1, ?, 1, 'paid')", owner.writer)
+            async with inside(owner.transaction()) as db:
+                await do(owner.append("paid"))
+                await deposit(db)
+    assert raised.value.detail["already_stored"] is True
+    assert stored(database)[0] == []
+
+
 @pytest.mark.parametrize("engine, awaits", [("sqlite", False)])
 @pytest.mark.parametrize("table", ["a {b}", 'a {"code":"ZF'])
 @in_loop

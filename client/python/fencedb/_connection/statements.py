@@ -64,10 +64,10 @@ OWNERS, MEMBERS, LOCATE = (
 # A page of a replay has up to 1,000 entries, and ends with the one that reaches this size.
 PAGE_BYTES = 4 << 20
 # The server knows the length of a large payload without fetching it. Beyond the page it is NULL.
-READ = Read("SELECT idx, epoch, payload FROM oplog_read(?, ?, ?)",
+READ = Read("SELECT idx, epoch, payload FROM oplog_read(?, ?, ?, NULL, 1000)",
             "SELECT idx, epoch, CASE WHEN pg_catalog.sum(pg_catalog.length(payload))"
             f" OVER (ROWS UNBOUNDED PRECEDING) - pg_catalog.length(payload) < {PAGE_BYTES}"
-            " THEN payload END FROM fence.oplog_read(?, ?, ?)")
+            " THEN payload END FROM fence.oplog_read(?, ?, ?, NULL, 1000)")
 # Gives a row if the log has reached an idx, and has been trimmed through it.
 TRIMMED = Read("SELECT key FROM oplog_status WHERE namespace = ? AND key = ? AND last_idx >= ?"
                " AND coalesce(first_idx > ?, true)")

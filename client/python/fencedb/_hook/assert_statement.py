@@ -191,7 +191,7 @@ class HookedCall:
                 connection.add_transaction(transaction)
                 await transaction.send_assertion(at_commit)
                 await connection.settle()
-                if connection.status() == IDLE:  # The SQL edition would not object to that.
+                if connection.status() == IDLE:  # The SQL edition may not object to that.
                     raise FenceError(OUTSIDE)
             except BaseException:
                 await connection.end_transactions([transaction])

@@ -75,7 +75,7 @@ async def finish_on(ownership: Ownership, connection: object) -> None:
 async def release_in(ownership: Ownership, joined: Joined) -> None:
     """Releases the key in a transaction that outlasts its block, so that both commit together."""
     lease, session = ownership.lease, ownership.session
-    await run_in(ownership, joined, sql.ASSERT, *lease.me)  # A release raises no refusal.
+    await run_in(ownership, joined, sql.ASSERT, *lease.me)  # A release may only return false.
     lease.release_sent = True
     await run_in(ownership, joined, sql.RELEASE, *lease.me)
     session.renewal.drop(lease)
