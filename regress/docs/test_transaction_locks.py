@@ -29,13 +29,15 @@ def two_sessions_through_pgbouncer(place, database):
             yield first, second
 
 
-@pytest.mark.parametrize("clause, found", [("FOR UPDATE", 3), ("", 2)])
-def test_only_for_update_passes_a_row_that_was_paid_after_the_snapshot(sessions, clause, found):
+@pytest.mark.parametrize("locks, clause, found", [(True, "", 3), (True, "FOR UPDATE", 3),
+                                                  (False, "", 2), (False, "FOR UPDATE", 3)])
+def test_a_row_that_was_paid_after_the_snapshot(sessions, locks, clause, found):
     worker, rival = sessions
     query = printed("FROM payout WHERE")
     # A cursor takes its snapshot at once, and makes its calls at the first FETCH.
-    worker.execute(f"DECLARE due CURSOR FOR {query.replace('FOR UPDATE', clause)}")
-    assert rival.execute(query).fetchall() == [(2,)]
+    worker.execute(f"DECLARE due CURSOR FOR {query.replace('LIMIT 1', f'LIMIT 1 {clause}')}")
+    if locks:
+        assert rival.execute(query).fetchall() == [(2,)]
     rival.execute(printed("UPDATE payout"))
     rival.commit()
     assert worker.execute("FETCH due").fetchall() == [(found,)]

@@ -30,3 +30,15 @@ def test_a_taken_idx(it):
     it.ask(append.format(1, "created"))
     it.sees(error=it.error_of(append.format(1, "paid")))
     assert it.ask(append.format(it.ask(CLAIM.format(1, A)) + 1, "paid")) == 2
+
+
+@entry("ZF013: a transaction is repeated")
+def test_a_repeated_transaction(it):
+    owner, add = f"'scene', 'leader', 1, '{A}'", "UPDATE total SET n = n + 1"
+    pay = f"BEGIN; SELECT fence.fenced_append({owner}, 1, 'paid'); {add}; COMMIT"
+    it.ask(CLAIM.format(1, A))
+    it.ask(pay)
+    it.sees(error=it.error_of(pay))
+    assert it.ask("SELECT n FROM total") == 1
+    it.ask(f"BEGIN; SELECT fence.fenced_append_many({owner}, '{{1}}', '{{paid}}'); {add}; COMMIT")
+    assert it.ask("SELECT n FROM total") == 2

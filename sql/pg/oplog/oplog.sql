@@ -18,7 +18,7 @@ COMMENT ON FUNCTION fence.oplog_metadata_upsert_many(text, jsonb, text) IS
 CREATE FUNCTION fence.fenced_append(namespace text, key text, epoch bigint, writer text, idx bigint, payload bytea)
 RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_append';
 COMMENT ON FUNCTION fence.fenced_append(text, text, bigint, text, bigint, bytea) IS
-'Stores one log entry at idx (0 to 2^63-1) and returns idx; a retry with the same idx, payload and epoch succeeds. The epoch and writer must own the key, both at the call and at commit, whatever the snapshot. Raises ZF001 for a stale epoch, ZF002 for another writer, ZF003 if the key has no owner, ZF004 for an epoch that was not claimed, and ZF013 if the idx is taken.';
+'Stores one log entry at idx (0 to 2^63-1) and returns idx; a retry with the same idx, payload and epoch succeeds, but its commit raises ZF013 if the transaction has also written rows of your tables. The epoch and writer must own the key, both at the call and at commit, whatever the snapshot. Raises ZF001 for a stale epoch, ZF002 for another writer, ZF003 if the key has no owner, ZF004 for an epoch that was not claimed, and ZF013 if the idx is taken.';
 
 -- The database's encoding is UTF8, and a text is stored like a bytea, so one C function serves both.
 CREATE FUNCTION fence.fenced_append_text(namespace text, key text, epoch bigint, writer text, idx bigint, payload text)
