@@ -3,7 +3,7 @@
 const check = require('../arguments');
 const { now } = require('../clock');
 const { SQL } = require('../connection/statements');
-const { ConnectionLost, FenceError, UnknownOutcome, inDoubt } = require('../errors');
+const { Conflict, ConnectionLost, FenceError, UnknownOutcome, inDoubt } = require('../errors');
 const { change } = require('./values');
 /** @import { Ownership, Via } from '../transaction/ownership' */
 
@@ -108,7 +108,11 @@ class KeyLog {
   /** Returns the error that has ended a transaction with appends. @param {unknown} error */
   aborted(error) {
     this.last = null;  // the callback may have committed some of them
-    return this.#doubt(error);
+    const lease = this.#lease;
+    // Only the commit reports that other code had already stored one of them.
+    const isMine = error instanceof Conflict && error.detail.namespace === lease.namespace
+      && error.detail.key === lease.key;
+    return isMine ? lease.lose(error) : this.#doubt(error);
   }
 
   /** The log's end is unknown, so the next append could pass for a repeat. @param {any} error */

@@ -80,13 +80,13 @@ async def test_a_replay_holds_at_most_1000_entries(own, database):
 @everywhere
 @in_loop
 async def test_a_resend_beside_other_writes_is_a_conflict_at_the_commit(own, database):
-    with pytest.raises(fencedb.Conflict, match="already stored") as raised:
-        async with own() as owner:
-            database.rows("SELECT fenced_append_text('bank', '7', 1, ?, 1, 'paid')", owner.writer)
+    async with own() as owner:
+        database.rows("SELECT fenced_append_text('bank', '7', 1, ?, 1, 'paid')", owner.writer)
+        with pytest.raises(fencedb.Conflict, match="already stored") as raised:
             async with inside(owner.transaction()) as db:
                 await do(owner.append("paid"))
                 await deposit(db)
-    assert raised.value.detail["already_stored"] is True
+        assert owner.loss is raised.value and raised.value.detail["already_stored"] is True
     assert stored(database)[0] == []
 
 

@@ -11,7 +11,7 @@ from .._connection.pool import twice
 from .._connection.postgresql import PostgresConnection
 from .._connection.transient_errors import (driver_error, is_disconnect, is_interrupted, is_locked,
                                             sqlstate)
-from .._errors import ConnectionLost, FenceError, Refused, UnknownOutcome
+from .._errors import Conflict, ConnectionLost, FenceError, Refused, UnknownOutcome
 from .._lease.release_queue import Message
 from .._lease.states import Lease, State
 from .._timing import commit_deadline
@@ -214,6 +214,9 @@ class OwnTransaction:
                                                                                       FenceError):
                 error = ConnectionLost(f"no connection to the database: {error}")
             error = await ownership.explain(error)
+            if appended and isinstance(error, Conflict) and self.lease.name == (
+                    error.detail.get("namespace"), error.detail.get("key")):
+                self.lease.lose(error)  # The next append could pass for a repeat.
         return in_doubt(self.lease, error, appended) if outcome is Outcome.IN_DOUBT else error
 
     async def roll_back(self, cause: BaseException) -> None:
