@@ -8,6 +8,7 @@
 #include "pg_ext/lease/takeover.h"
 #include "pg_ext/txn/lease_changes.h"
 #include "pg_ext/txn/transaction.h"
+#include "pg_ext/txn/whole_transaction.h"
 
 extern "C" {
 #include "libpq/libpq.h"
@@ -219,7 +220,7 @@ Datum acquire(FunctionCallInfo call, bool tried) {
 }
 
 // The errors of a lock that do not depend on whether the key is free.
-void admit_lock(const RecordName& name) {
+void admit_lock(FunctionCallInfo call, const RecordName& name) {
   admit_takeover(name);
   if (IsolationUsesXactSnapshot()) {
     raise_error(about(name, lock_isolation));
@@ -227,6 +228,7 @@ void admit_lock(const RecordName& name) {
   if (is_only_asserted_here(name)) {  // It would wait for its own lease.
     raise_error(about(name, lock_of_asserted));
   }
+  check_lock_is_used(call, name);
 }
 
 // A transaction that has deposed the key's owner, or has deleted or released the key, still has the
@@ -252,7 +254,7 @@ FENCE_FUNCTION(fence_pg_lock) {
   const RecordName name = arguments.record_name();
   const int64_t lease_ms = arguments.judged(2, judge_lock_lease_ms);
   const int64_t wait_ms = arguments.judged(3, judge_lease_wait_ms);
-  admit_lock(name);
+  admit_lock(fcinfo, name);
   // A stored lease would outlive a failover, and its release would fill the history.
   Takeover takeover(fcinfo, name, 0);
   takeover.hold_for_transaction(lease_ms);
@@ -265,12 +267,13 @@ FENCE_FUNCTION(fence_pg_try_lock) {
   Arguments arguments(fcinfo);
   const RecordName name = arguments.record_name();
   const int64_t lease_ms = arguments.judged(2, judge_lock_lease_ms);
-  admit_lock(name);
+  admit_lock(fcinfo, name);
   if (is_taken_here(name)) {
     PG_RETURN_BOOL(true);
   }
   Takeover takeover(fcinfo, name, 0);
   takeover.hold_for_transaction(lease_ms);
+  takeover.keep_to_snapshot();
   if (!Acquisition(&takeover, name, 0).try_once()) {
     PG_RETURN_BOOL(false);
   }

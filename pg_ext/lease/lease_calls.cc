@@ -17,6 +17,7 @@
 #include "pg_ext/txn/lease_changes.h"
 #include "pg_ext/txn/owned_write.h"
 #include "pg_ext/txn/quorum.h"
+#include "pg_ext/txn/whole_transaction.h"
 
 namespace fence {
 
@@ -24,12 +25,12 @@ namespace {
 
 // The commit would have to wait for another session's claim or depose anyway. Waiting now makes the
 // result true to what happens. Returns the record after that.
-Record await_claim(const OwnerCall& call, Record record) {
+StoredRecord await_claim(const OwnerCall& call, StoredRecord record) {
   const auto still_owner = [&] {
-    record = read_record(call.name, Reading::glance).ownership();
-    return may_release_key(record, call.claimant);
+    record = read_record(call.name, Reading::glance);
+    return may_release_key(record.ownership(), call.claimant);
   };
-  if (may_release_key(record, call.claimant)) {
+  if (may_release_key(record.ownership(), call.claimant)) {
     if (find_holders(key_tag(call.name.hash), ShareLock).count > 0 &&
         !wait_for_lone_claim(call.name.hash)) {
       wait_for_open_claims(call.name, monotonic_ms() + settings.commit_wait, still_owner);
@@ -40,16 +41,21 @@ Record await_claim(const OwnerCall& call, Record record) {
   return record;
 }
 
-bool release(FunctionCallInfo fcinfo, const OwnerCall& call, const Record& seen, Mode mode) {
+bool release(FunctionCallInfo fcinfo, const OwnerCall& call, const StoredRecord& seen, Mode mode) {
   note_ownership_change();
-  const Record record = await_claim(call, seen);
+  const StoredRecord stored = await_claim(call, seen);
+  const Record record = stored.ownership();
+  const bool bare = is_bare_call(fcinfo);
+  if (!bare) {
+    check_late_release(call, stored);
+  }
   if (!may_release_key(record, call.claimant)) {
     commit_like_a_write();  // this may be the repeat of a release
     return false;
   }
   // The transaction's other writes must not commit if a takeover comes first. Alone, the release
   // then simply has nothing left to do.
-  if (!is_bare_call(fcinfo)) {
+  if (!bare) {
     if (!record.outdated) {  // which can have written nothing
       assert_owner(call.name, call.claimant, mode);
     }
@@ -107,23 +113,23 @@ FENCE_FUNCTION(fence_pg_release_key) {
   check_not_doomed();
   const OwnerCall call = Arguments(fcinfo).owner_call();
   const Mode mode = admit_release(call);
-  PG_RETURN_BOOL(release(fcinfo, call, read_record(call.name, Reading::glance).ownership(), mode));
+  PG_RETURN_BOOL(release(fcinfo, call, read_record(call.name, Reading::glance), mode));
 }
 
 bool resign(FunctionCallInfo call, const RecordName& name, const WriterHash& writer) {
   OwnerCall owner = {name, {0, writer}};
   const Mode mode = admit_release(owner);
-  Record record = read_record(name, Reading::glance).ownership();
+  StoredRecord record = read_record(name, Reading::glance);
   // A campaign that the client has given up on may be winning right now. A claim in a procedure
   // is not waited for, because a whole job may follow it. Nor is one if this transaction has the
   // campaign's latest poll, which has lost. That claim is a rival's, and may wait for a standby.
   if (record.writer != writer && has_brief_claim(name.hash) && !has_lost_poll(name, writer) &&
       wait_for_lone_claim(name.hash)) {
-    record = read_record(name, Reading::glance).ownership();
+    record = read_record(name, Reading::glance);
   }
   owner.claimant.epoch = record.epoch;
   // Clients repeat this call without end, so with nothing to release it waits for no standby.
-  const bool owns = record.writer == writer && record.state == RecordState::live;
+  const bool owns = record.writer == writer && record.ownership().state == RecordState::live;
   const bool released = owns && release(call, owner, record, mode);
   const bool left = leave_line(name, writer);
   return released || left;

@@ -60,6 +60,27 @@ void Takeover::hold_for_transaction(int64_t honoured_ms) {
   scope_.honour_for(Max(honoured_ms, int64_t{settings.evict_after}));
 }
 
+void Takeover::keep_to_snapshot() {
+  keeps_to_snapshot_ = ActiveSnapshotSet() && !is_claimed_here(name_) && layer(Layer::try_snapshot);
+}
+
+// A sweep does not count, because it removes only keys that are not in use.
+bool Takeover::has_changed_hands() {
+  if (!record_.exists ||
+      (ItemPointerIsValid(&unchanged_) && ItemPointerEquals(&unchanged_, &record_.row))) {
+    return false;
+  }
+  if (!is_in_snapshot(name_, record_)) {
+    const StoredRecord seen = read_record_in_snapshot(name_);
+    if (seen.epoch != record_.epoch || seen.writer != record_.writer ||
+        seen.lives != record_.lives) {
+      return true;
+    }
+  }
+  unchanged_ = record_.row;
+  return false;
+}
+
 // The record is read first, so a takeover between the two reads shows a free key, which is then
 // read again under the locks.
 bool Takeover::is_free() {
@@ -79,7 +100,7 @@ bool Takeover::is_free() {
     remaining_ms_ = std::max(
         {lease_remaining_ms(owner, lease_.lease, clock_), pending_renewal_ms(name_), missed_ms_});
   }
-  return remaining_ms_ == 0;
+  return remaining_ms_ == 0 && !(keeps_to_snapshot_ && has_changed_hands());
 }
 
 int64_t Takeover::free_ms() const {
@@ -120,8 +141,9 @@ bool Takeover::blocks_the_line() const {
 }
 
 bool Takeover::is_free_under_lock(Maybe<RecordName>* renewer) {
-  if (!is_free() || has_no_lease_ || lease_.settled) {
-    return remaining_ms_ == 0;
+  const bool free = is_free();
+  if (!free || has_no_lease_ || lease_.settled) {
+    return free;
   }
   *renewer = find_renewer(name_, lease_);
   return !renewer->known && is_free();  // a renewer may just have committed

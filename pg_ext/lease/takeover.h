@@ -26,6 +26,10 @@ class Takeover {
   // and only a claim at a chosen epoch evicts the transaction within honoured_ms.
   void hold_for_transaction(int64_t honoured_ms);
 
+  // For a try, whose statement may have chosen a row by its snapshot. The key then does not count
+  // as free if another transaction has taken or released it since that snapshot.
+  void keep_to_snapshot();
+
   // Whether no lease runs. Without the locks this is a hint only.
   bool is_free();
 
@@ -52,6 +56,7 @@ class Takeover {
   LastIdx take(const WriterHash& writer, std::string_view label);
 
  private:
+  bool has_changed_hands();
   bool is_free_under_lock(Maybe<RecordName>* renewer);
   bool lock_domain_if_free(Maybe<RecordName>* renewer);
 
@@ -65,6 +70,8 @@ class Takeover {
   HistoryWriter history_;
   int64_t remaining_ms_ = 0;
   int64_t missed_ms_ = 0;
+  bool keeps_to_snapshot_ = false;
+  ItemPointerData unchanged_{};  // The last version of the record that passed that test.
 };
 
 }  // namespace fence

@@ -5,6 +5,7 @@
 #include "pg_ext/state/entry_store.h"
 #include "pg_ext/state/key_content.h"
 #include "pg_ext/txn/owned_write.h"
+#include "pg_ext/txn/whole_transaction.h"
 
 namespace fence {
 
@@ -25,6 +26,7 @@ class Append {
   EntryVerdict judge_place(const NewEntry& entry);
   bool store(const NewEntry& entry);
   int store_run(const NewEntry* entries, int count);
+  void check_repeat(int64_t idx) const;
   void begin();
   void end();
 
@@ -120,6 +122,22 @@ int Append::store_run(const NewEntry* entries, int count) {
   return length;
 }
 
+// Unless this transaction has stored the entry itself, it may be a repeat of the one that did.
+void Append::check_repeat(int64_t idx) const {
+  bool own = false;
+  scan_entries(append_.owner.name, idx, idx, SnapshotSelf, [&](const IndexScan& scan) {
+    own = is_own_row(scan.row());
+    return !own;
+  });
+  if (!own) {
+    Refusal refusal = refusal_by(found_, append_.owner.name, append_.owner.claimant,
+                                 reasons::resent_beside_writes);
+    refusal.number = idx;
+    refusal.already_stored = true;
+    note_resend(refusal);
+  }
+}
+
 void Append::begin() {
   check_owner();
   found_ = write_.record();
@@ -141,6 +159,9 @@ void Append::end() {
     }
   }
   if (stored_ == 0) {
+    if (append_.hides_resend && !write_.is_bare()) {
+      check_repeat(append_.entries[0].idx);
+    }
     commit_like_a_write();
   }
   FinalCheck check;

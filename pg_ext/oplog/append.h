@@ -12,6 +12,7 @@ struct AppendCall {
   const NewEntry* entries = nullptr;  // ascending by idx, none twice
   int count = 0;
   Maybe<int64_t> expected_last;
+  bool hides_resend = false;  // The caller cannot tell from the result that nothing was stored.
 };
 
 // Stores all entries or raises. call: the one that may be all its transaction does

@@ -37,6 +37,7 @@ void append_one(FunctionCallInfo call, Arguments arguments, NewEntry* entry) {
   entry->payload = read_payload(arguments, arguments.datum(5));
   append.entries = entry;
   append.count = 1;
+  append.hides_resend = true;
   run_append(call, append);
 }
 

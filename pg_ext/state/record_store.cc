@@ -177,6 +177,19 @@ StoredRecord read_record_in_snapshot(const RecordName& name) {
   return record;
 }
 
+bool is_in_snapshot(const RecordName& name, const StoredRecord& record) {
+  Relation table = open_table(table_of(relations().record, name), AccessShareLock);
+  HeapTupleData version;
+  version.t_self = record.row;
+  Buffer page = InvalidBuffer;
+  const bool seen = heap_fetch(table, GetActiveSnapshot(), &version, &page, false);
+  if (seen) {
+    ReleaseBuffer(page);
+  }
+  table_close(table, NoLock);
+  return seen;
+}
+
 bool was_removed_since_snapshot(const RecordName& name) {
   IndexScan scan(table_of(relations().record, name));
   scan.equal(name.ns);

@@ -92,6 +92,8 @@ bool wait_for_row_claim(const RecordName& name, Waiting waiting, int64_t deadlin
 
 // As the caller's snapshot has it; nor do they come to depend on that.
 StoredRecord read_record_in_snapshot(const RecordName& name);
+// Whether that snapshot has this very version of the record. It needs no search of the index.
+bool is_in_snapshot(const RecordName& name, const StoredRecord& record);
 
 // Whether a transaction that the snapshot of this REPEATABLE READ or SERIALIZABLE transaction
 // cannot see has deleted a record of the key. That snapshot keeps VACUUM from removing the row

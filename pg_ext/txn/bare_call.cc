@@ -116,6 +116,12 @@ bool may_go_on() {
 
 bool in_pipeline() { return (MyXactFlags & XACT_FLAGS_PIPELINING) != 0; }
 
+// Under EXECUTE the active portal is never visible, so this looks at the client's own.
+bool is_last_statement() {
+  const PortalData* unnamed = GetPortalByName("");
+  return (PortalIsValid(unnamed) && !unnamed->visible) || has_sync_at_hand();
+}
+
 bool is_bare_call(FunctionCallInfo call) {
   // What an argument wrote may have left triggers to the commit, which may wait.
   const bool written = TransactionIdIsValid(GetTopTransactionIdIfAny());

@@ -25,6 +25,8 @@ bool in_autocommit();
 bool may_go_on();
 // In autocommit, but an earlier statement of a pipeline belongs to the same transaction.
 bool in_pipeline();
+// Outside a block: whether the client has already asked for the commit after this statement.
+bool is_last_statement();
 
 // In autocommit with the client's Sync at hand: commit before success is reported, so
 // that a refusal at commit replaces the report. (A driver that has read "done" may

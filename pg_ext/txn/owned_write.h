@@ -48,6 +48,7 @@ class OwnedWrite {
 
   const OwnerCall& owner() const { return owner_; }
   const NamespaceRule& rule() const { return rule_; }
+  bool is_bare() const { return bare_; }  // see bare_call.h
   // Of what was judged last.
   const StoredRecord& record() const { return record_; }
   int64_t trimmed() const;

@@ -16,6 +16,7 @@
 #include "pg_ext/txn/quorum.h"
 #include "pg_ext/txn/released_locks.h"
 #include "pg_ext/txn/transaction_state.h"
+#include "pg_ext/txn/whole_transaction.h"
 
 namespace fence {
 
@@ -78,6 +79,7 @@ void on_transaction_end(XactEvent event, void*) {
 void on_savepoint_end(SubXactEvent event, SubTransactionId savepoint, SubTransactionId, void*) {
   if (event == SUBXACT_EVENT_ABORT_SUB) {
     watchdog_rollback(savepoint);
+    undo_resend(savepoint);
     state.assertions.drop_level(GetCurrentTransactionNestLevel(), [](const Assertion& gone) {
       state.locked_keys -= gone.counted ? 1 : 0;
       if (gone.place == state.doomed_claim && layer(Layer::claim_dooms)) {
@@ -139,6 +141,7 @@ void check_at_commit() {
       check_mode_now(state.unfenced[i].name, state.unfenced[i].mode);
     }
   }
+  check_whole_transaction();
   note_unflushed(state.assertions);
   for (int i = 0; i < state.assertions.count(); ++i) {
     const Assertion& one = state.assertions[i];

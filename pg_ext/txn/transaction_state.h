@@ -22,6 +22,10 @@ struct TransactionState {
   bool changes_ownership = false;  // see quorum.h
   bool awaits_standbys = false;
   uint64_t lost_poll = 0;  // see note_lost_poll()
+  // See whole_transaction.h.
+  bool lock_judged = false;
+  TimestampTz lone_statement = DT_NOBEGIN;  // the start of a SELECT that only locks
+  SubTransactionId resent_in = InvalidSubTransactionId;
   Assertions assertions;
   Assertions unfenced;  // keys that were written to without an epoch
   Assertions released;  // delegations and keys that are given back with the commit
