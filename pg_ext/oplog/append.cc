@@ -122,14 +122,14 @@ int Append::store_run(const NewEntry* entries, int count) {
   return length;
 }
 
-// Unless this transaction has stored the entry itself, it may be a repeat of the one that did.
+// If an earlier transaction has stored the entry at this epoch, this one may be its repeat.
 void Append::check_repeat(int64_t idx) const {
-  bool own = false;
+  bool resent = false;
   scan_entries(append_.owner.name, idx, idx, SnapshotSelf, [&](const IndexScan& scan) {
-    own = is_own_row(scan.row());
-    return !own;
+    resent = epoch_of_entry(scan.row()) == epoch() && !is_own_row(scan.row());
+    return !resent;
   });
-  if (!own) {
+  if (resent) {
     Refusal refusal = refusal_by(found_, append_.owner.name, append_.owner.claimant,
                                  reasons::resent_beside_writes);
     refusal.number = idx;

@@ -45,10 +45,19 @@ class Call(NamedTuple):
     def is_write(self):
         return self.sql.startswith(("INSERT", "UPDATE"))
 
+    @property
+    def is_resend(self):
+        return self.sql.startswith("fenced_append(") and "$1" not in self.sql
+
+    def beside_work(self):
+        """PostgreSQL refuses a SELECT that only takes a key, but not one that may also use it."""
+        return self._replace(sql=f"used({self.sql}::text)")
+
 
 SCHEMA = """
 CREATE FUNCTION code_of(statement text) RETURNS text LANGUAGE plpgsql AS $$
 BEGIN EXECUTE statement; EXCEPTION WHEN OTHERS THEN RETURN SQLSTATE; END $$;
+CREATE FUNCTION used(text) RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN $1; END $$;
 -- Only a client can send the data of a COPY, so this takes it from a file.
 CREATE FUNCTION copy_entry(text, text, int, text, int) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE file text := current_setting('data_directory') || '/entry.copy';
@@ -401,5 +410,9 @@ CALLS = {name: call._replace(keeps=KEEPS.get(name, 0))
 
 
 def table_of(implementation, adapted=lambda name, call: call):
-    return {name: filled_in(name, adapted(name, call))
+    def usable(call):
+        locks = call.sql.startswith(("fence_lock(", "try_fence_lock("))
+        return call.beside_work() if locks and implementation in PG else call
+
+    return {name: filled_in(name, adapted(name, usable(call)))
             for name, call in CALLS.items() if implementation in call.only}

@@ -120,6 +120,11 @@ class Session(Wire):
 class PgCell(Cell):
     warm_up, repetitions, noise_bytes = WARM_UP, REPETITIONS, 1000
 
+    def __init__(self, call, context, *sessions):
+        super().__init__(call, context, *sessions)
+        if call.is_resend and context.writes:
+            self.error = self.error or "ZF013"
+
     def is_allowed(self):
         return super().is_allowed() or self.context.in_routine and self.call.needs == BLOCK
 

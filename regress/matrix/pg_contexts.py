@@ -37,6 +37,7 @@ class Context(NamedTuple):
     defines: Callable = lambda call: ""  # SQL that the messages rely on
     keeps: int = 0  # the bytes that the server itself keeps of each repetition, as long as it runs
     in_routine: bool = False  # a DO block or procedure, where assertions need no BEGIN
+    writes: bool = False  # Its transaction inserts a row, so it must not resend an entry.
 
 
 # ---- the forms of a call -------------------------------------------------------------------------
@@ -183,8 +184,9 @@ CONTEXTS = {
     "prepared": Context(prepared, ALONE),
     "sql_function": Context(each("SELECT called({i})"), ALONE, sql_function),
     "trigger": Context(each("INSERT INTO fires VALUES ({i})"), ALONE,
-                       trigger("TRIGGER fire AFTER")),
-    "deferred_trigger": Context(each("INSERT INTO fires VALUES ({i})"), ALONE, DEFERRED),
+                       trigger("TRIGGER fire AFTER"), writes=True),
+    "deferred_trigger": Context(each("INSERT INTO fires VALUES ({i})"), ALONE, DEFERRED,
+                                writes=True),
     "procedure": Context(once("CALL commits({low}, {high})"), ALONE, procedure, keeps=40,
                          in_routine=True),
     "cte": Context(each("WITH called AS MATERIALIZED ({call}) SELECT * FROM called"), ALONE),
@@ -196,7 +198,7 @@ CONTEXTS = {
     "pipeline": Context(pipeline, IMPLICIT),
     "lateral": Context(
         once("SELECT FROM {series}, LATERAL (SELECT note(i, ({value})::text)) AS n"), STATEMENT),
-    "copy_from": Context(copy_from, STATEMENT, trigger("TRIGGER fire BEFORE")),
+    "copy_from": Context(copy_from, STATEMENT, trigger("TRIGGER fire BEFORE"), writes=True),
     "loop": Context(loop("{noticed}"), STATEMENT, in_routine=True),
     "in_query_of_loop": Context(do("FOR result IN {rows} LOOP END LOOP;"), STATEMENT,
                                 in_routine=True),
@@ -212,7 +214,7 @@ CONTEXTS = {
     "beside_cursors": Context(block(begin=OPEN_CURSORS), BLOCK),
     "beside_parallel_scan": Context(block(sometimes=[PARALLEL_SCAN]), BLOCK),
     "deferred_to_commit": Context(once("BEGIN; INSERT INTO fires SELECT * FROM {series}; COMMIT"),
-                                  BLOCK, DEFERRED),
+                                  BLOCK, DEFERRED, writes=True),
     "in_cursor": Context(once("BEGIN; DECLARE c NO SCROLL CURSOR FOR {rows};"
                               " FETCH c; FETCH 50 c; FETCH ALL c; COMMIT"), BLOCK, keeps=40),
     # Without the CTE, the server would make the calls again on its way back.

@@ -45,8 +45,8 @@ CONTEXTS = {
 
 
 def adapted(name, call):
-    if call.needs == BLOCK:  # an assertion outside a block is no error
-        call = call._replace(needs=ANYWHERE)
+    if call.needs == BLOCK:  # an assertion needs no block if its transaction may use the key
+        call = (call if call.is_write else call.beside_work())._replace(needs=ANYWHERE)
     return call._replace(**DIFFERENCES.get(name, {}))
 
 

@@ -26,7 +26,8 @@
 mtype:rule = {
   commit_check, claim_lock, claim_rechecks, claim_restores, ends_idle, lease_holds, lease_restart,
   outdated_check, term_epochs, missed_leases, quorum, cancelled_wait, renewal_locks,
-  awaits_renewer, campaign_repeats, depose_epoch, honours_open, sweep_lease_age, sweep_renewer
+  awaits_renewer, campaign_repeats, depose_epoch, honours_open, sweep_lease_age, sweep_renewer,
+  try_snapshot, release_asserts
 }
 #ifndef WITHOUT
 #define WITHOUT 0
@@ -47,6 +48,8 @@ mtype:property = {
   minted_epoch_is_new,
   // fence_acquire never takes a key while an acknowledged lease is running.
   lease_is_respected,
+  // A try takes no key that has changed hands since its statement's snapshot.
+  try_sees_last_holder,
   // fence_renew_many and a takeover of the lease that it renews never both commit.
   one_winner,
   // A campaign by the owner's writer mints no epoch.
@@ -109,15 +112,24 @@ proctype Session(byte me) {
   }
 
   // fence_acquire sleeps without the lock until the key looks free. This step also covers
-  // fence_lock and try_fence_lock, which take the key by the same code. A try that takes no key
-  // stores nothing, and it evicts only a claimant that a waiter may evict. The model leaves out
-  // that a lock stores no lease, and after a promotion waits only if the stored epoch had one.
-  // Code: pg_ext/lease/acquire.cc wait_as_first try_once
+  // fence_lock, which takes the key by the same code. The model leaves out that a lock stores no
+  // lease, and after a promotion waits only if the stored epoch had one.
+  // Code: pg_ext/lease/acquire.cc wait_as_first
   // Code: pg_ext/lease/takeover.cc Takeover::is_free
   // Code: core/lease/lease.cc lease_remaining_ms
   // Code: pg_ext/state/failover.cc missed_lease_ms
   :: d_step {
     my.step == idle && my.change == 0 && is_free -> my.change = acquire; my.step = claim_queued
+  }
+
+  // The statement of a try takes its snapshot, perhaps while a lease runs. Only the comparison under
+  // the key's lock is modelled, because the earlier ones merely give up sooner. It evicts only a
+  // claimant that a waiter may evict. After a sweep, the real try goes on as the step above.
+  // Code: pg_ext/lease/acquire.cc try_once
+  // Code: pg_ext/lease/takeover.cc Takeover::has_changed_hands
+  :: d_step {
+    my.step == idle && my.in_block && my.change == 0 && my.asserted == 0 ->
+    my.snapshot = rank_of(visible); my.change = acquire; my.step = claim_queued
   }
 
   // A campaign takes a free key as fence_acquire does. By the owner's writer it is a renewal.
@@ -183,7 +195,8 @@ proctype Session(byte me) {
       :: my.change == acquire ->
         my.epoch = minted_epoch; add(new_leases, me);
         require(lease_is_respected, !lease_promised);
-        require(minted_epoch_is_new, my_rank > acknowledged)
+        require(minted_epoch_is_new, my_rank > acknowledged);
+        require(try_sees_last_holder, !my.missed); my.snapshot = 0; my.missed = false
       :: else
       fi;
       my.taken = true; my.replaced = my.asserted != 0;
@@ -220,6 +233,18 @@ proctype Session(byte me) {
   :: d_step {
     my.step == idle && !my.in_block && is_recorded(visible.epoch) ->
     my.change = release; my.epoch = visible.epoch; my.step = commit_queued
+  }
+
+  // A transaction writes a table that is not protected, releases the key, and commits. The release
+  // is its only assertion, so it is refused unless the caller is the owner.
+  // Code: pg_ext/lease/lease_calls.cc release
+  // Code: pg_ext/txn/whole_transaction.cc check_late_release
+  :: d_step {
+    my.step == idle && my.in_block && my.change == 0 && my.asserted == 0 &&
+    (is_owner(visible.epoch) || !layer(release_asserts)) ->
+    my.wrote = true; my.epoch = visible.epoch; my.asserted = my.epoch;
+    my.change = (is_owner(my.epoch) -> release : same_release);
+    my.step = (is_owner(my.epoch) -> commit_queued : commit_checked)
   }
 
   // A repeated release finds its work done, and confirms that.

@@ -45,7 +45,9 @@ typedef Backend {
   bool taken;       // it has written the record, which others cannot see yet
   byte asserted;    // the epoch that its commit must check
   bool replaced;    // its claim has replaced that assertion
-  bool wrote;       // it has appended under the asserted epoch
+  bool wrote;       // it has written under the asserted epoch
+  byte snapshot;    // of a try: the rank that its statement sees; 0 for other calls
+  bool missed;      // history: the key has changed hands since that snapshot
   bool overtaken    // history: an entry was added after its claim read the end of the log,
                     // or an acquire has committed while the lease of its batch ran
 }
@@ -78,9 +80,12 @@ bool lease_promised;           // an acknowledged lease is running
 #define is_free (!(lease_runs && layer(lease_holds)) && !may_miss_lease)
 #define minted_epoch (max(visible.epoch, (layer(term_epochs) -> wall_clock : 0)) + 1)
 
-#define takes (my.change == acquire -> is_free && minted_epoch <= highest_epoch \
+#define changed_hands (my.snapshot != 0 && my.snapshot != rank_of(visible) && layer(try_snapshot))
+#define takes (my.change == acquire -> is_free && minted_epoch <= highest_epoch && !changed_hands \
                                      : my.change != depose && my.epoch > visible.epoch)
 #define deposes (my.change == depose && (my.epoch == visible.epoch || !layer(depose_epoch)))
+#define hands_over (my.change == release || \
+                    (my.taken && (my.change != depose || visible.writer != NOBODY)))
 #define meets_renewer (renewer != NOBODY && layer(awaits_renewer))
 #define is_honoured (has(new_leases, exclusive) && \
                      !(my.change == claim && my.epoch > backend[exclusive].epoch))
@@ -105,6 +110,7 @@ inline copy(to, from) {
 inline drop_claim(b) {
   backend[b].step = idle; backend[b].change = 0; backend[b].epoch = 0;
   backend[b].taken = false; backend[b].overtaken = false; remove(new_leases, b);
+  backend[b].snapshot = 0; backend[b].missed = false;
   exclusive = (exclusive == b -> NOBODY : exclusive)
 }
 
@@ -116,6 +122,9 @@ inline end_transaction(b) {
 
 // Others see the commit, and only then are its locks released.
 inline finish_commit(tells_client) {
+  for (i : 1 .. CLIENTS) {
+    backend[i].missed = backend[i].missed || (backend[i].snapshot != 0 && hands_over)
+  }
   if
   :: my.taken || my.change == renewal || my.change == release ->
     copy(visible, logged);

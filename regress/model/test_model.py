@@ -32,6 +32,8 @@ COUNTEREXAMPLES = [
     ("honours_open", "open_claim_is_spared"),
     ("sweep_lease_age", "sweep_spares_leases"),
     ("sweep_renewer", "sweep_spares_leases"),
+    ("try_snapshot", "try_sees_last_holder"),
+    ("release_asserts", "no_stale_write"),
 ]
 
 needs_spin = pytest.mark.skipif(not shutil.which("spin"),

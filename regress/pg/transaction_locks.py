@@ -1,5 +1,8 @@
 """The calls by which a transaction locks a Scene's key, on either edition."""
+import contextlib
+
 from pg.handovers import HOUR, session
+from psycopg.pq import TransactionStatus
 from scene import Background, wait_until
 from wire import FLUSH, Wire, extended
 
@@ -9,9 +12,16 @@ BUSY = """DO $$ BEGIN
 BLOCKED = "SELECT pg_advisory_xact_lock(7)"
 
 
+def in_transaction(db):
+    """Gives a lock a transaction of its own, unless the session has begun one or a pipeline."""
+    is_open = db.info.transaction_status != TransactionStatus.IDLE or db.pgconn.pipeline_status
+    return contextlib.nullcontext() if is_open else db.transaction()
+
+
 def lock(scene, by, lease_ms=HOUR, wait_ms=20_000, suffix=""):
-    return scene.ask("SELECT fence.fence_lock('n', %s, %s, %s) ->> 'epoch'", scene.key + suffix,
-                     lease_ms, wait_ms, by=by)
+    with in_transaction(by):
+        return scene.ask("SELECT fence.fence_lock('n', %s, %s, %s) ->> 'epoch'", scene.key + suffix,
+                         lease_ms, wait_ms, by=by)
 
 
 def begin(scene, **settings):
@@ -20,8 +30,9 @@ def begin(scene, **settings):
 
 
 def try_lock(scene, by, lease_ms=HOUR, suffix=""):
-    return scene.ask("SELECT fence.try_fence_lock('n', %s, %s)", scene.key + suffix, lease_ms,
-                     by=by)
+    with in_transaction(by):
+        return scene.ask("SELECT fence.try_fence_lock('n', %s, %s)", scene.key + suffix, lease_ms,
+                         by=by)
 
 
 def waiting(scene, by, function, *arguments):

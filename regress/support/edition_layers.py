@@ -89,6 +89,7 @@ LAYERS = {
     "sweep_renewer": {"RETURN FOUND OR fence_internal.try_lock_lease(me, 1);": "RETURN true;"},
     "sweep_unused": {"WHEN fence_internal.has_holders(r.holder) THEN NULL": ""},
     "try_finds_holder": {"AND bool_or(l.id <> wanted);": ";"},
+    "try_rechecks": {"AND fence_internal.changed_hands(me, r, turn.r) THEN": "AND false THEN"},
     "try_spares": {"IF holder.deadline < fence_internal.deadline_lock(0) THEN": "IF FOUND THEN"},
 }
 

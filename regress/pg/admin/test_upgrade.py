@@ -168,8 +168,8 @@ def test_the_cluster_opens_whole_and_its_owners_go_on(old, version, updated):
             assert db.execute(OF_TABLES).fetchall() == []
             for role, epoch, won in ("auditor", "42501", "42501"), ("app", "1", True):
                 db.execute(f"SET ROLE {role}")
-                assert outcome(db, "SELECT fence_lock('orders', 'new')->>'epoch'") == epoch
-                assert outcome(db, "SELECT try_fence_lock('orders', 'new')") == won
+                assert outcome(db, "SELECT fence_lock('orders', 'new')->>'epoch'; SELECT") == epoch
+                assert outcome(db, "SELECT try_fence_lock('orders', 'new'); SELECT") == won
             db.execute("RESET ROLE")
         expected = db.execute("SELECT fence_version()").fetchone()[0] if updated else version
         assert old.sql("SELECT extversion FROM pg_extension WHERE extname = 'fence'") == expected

@@ -6,6 +6,7 @@ import uuid
 from collections.abc import Iterator
 from typing import Any
 
+import psycopg
 import pytest
 from pg.citus.cluster import Cluster
 from pg.locks import outcome
@@ -98,31 +99,51 @@ def test_campaign_and_depose_are_routed(either: Cluster) -> None:
     assert either.ask(history) == ["1 deposed first", "2 failover"]
 
 
-def test_a_lock_is_routed(either: Cluster) -> None:
+def test_a_lock_needs_a_transaction_on_the_keys_node(either: Cluster) -> None:
     lock, lessee = "SELECT fence.fence_lock('n', %s, 60000, 0)", either.connect(user="lessee")
-    assert [either.ask(lock, key, by=lessee)["epoch"] for key in (7, "7")] == ["1", "2"]
+    for key in 7, "7":
+        with pytest.raises(psycopg.Error, match="would end with this statement"):
+            either.ask(lock, key, by=lessee)
     for session, epoch in (either.at_key(), "1"), (either.connect(), "ZF012"):
         session.execute("BEGIN")
         got = outcome(lambda: either.ask(lock, either.key, by=session)["epoch"])
         session.rollback()
         assert got == epoch
     acquire(either, 60000)
-    assert outcome(either.ask, lock, either.key) == "ZF016"
+    (session := either.at_key()).execute("BEGIN")
+    assert outcome(lambda: either.ask(lock, either.key, by=session)) == "ZF016"
+    session.rollback()
 
 
-def test_a_try_is_routed(either: Cluster) -> None:
-    try_lock, lessee = "SELECT fence.try_fence_lock('n', %s, 60000)", either.connect(user="lessee")
-    assert [either.ask(try_lock, key, by=lessee) for key in (7, "7")] == [True, True]
-    assert either.ask("SELECT epoch FROM fence.oplog_status WHERE key = '7'") == 2
+@pytest.mark.parametrize("call", ["fence_lock", "try_fence_lock"])
+def test_a_forwarded_lock_is_refused_also_in_a_pipeline(either: Cluster, call: str) -> None:
+    """Citus commits it by itself, so it would end before the pipeline's next statement."""
+    def lock_in_pipeline(session: psycopg.Connection[Any]) -> str:
+        with session.pipeline():
+            session.execute(f"SELECT fence.{call}('n', %s)", [either.key])
+            session.execute("SELECT")
+        return "locked"
+
+    assert outcome(lock_in_pipeline, either.connect()) == "ZF012"
+    assert lock_in_pipeline(either.at_key()) == "locked"
+
+
+def test_a_try_needs_a_transaction_on_the_keys_node(either: Cluster) -> None:
+    def try_in_block() -> Any:
+        with rival.transaction():
+            return either.ask(try_lock, either.key, by=rival)
+
+    try_lock, rival = "SELECT fence.try_fence_lock('n', %s, 60000)", either.at_key()
+    assert [outcome(either.ask, try_lock, key) for key in (7, "7")] == ["ZF012"] * 2
     holder, elsewhere = either.at_key(), either.connect()
     for session, expected in (elsewhere, "ZF012"), (holder, True):
         session.execute("BEGIN")
         assert outcome(lambda: either.ask(try_lock, either.key, by=session)) == expected
     elsewhere.rollback()
-    assert either.ask(try_lock, either.key, by=lessee) is False
+    assert try_in_block() is False
     holder.rollback()
     acquire(either, 60000)
-    assert either.ask(try_lock, either.key, by=lessee) is False
+    assert try_in_block() is False
 
 
 def test_a_job_is_routed(either: Cluster) -> None:

@@ -64,7 +64,8 @@ class Session:
 
     def call(self, text, ms=HOUR, epoch=2):
         sql = self.scene.fill(text, epoch).replace("{ms}", str(ms))
-        return self.db.execute(f"SELECT fence.{sql}").fetchone()[0]
+        # A lock in autocommit needs another statement.
+        return self.db.execute(f"SELECT fence.{sql}" + "; SELECT" * ("_lock(" in sql)).fetchone()[0]
 
     def freeze(self, epoch=1):
         """In a transaction that has locked a row."""

@@ -86,7 +86,7 @@ def test_a_busy_holder_commits_after_its_lease(scene):
 
 
 # What waits for the key, and its result once the holder has committed.
-WAITS = {"lock": ("SELECT fence.fence_lock('n', '{key}') ->> 'epoch'", "3"),
+WAITS = {"lock": ("SELECT fence.fence_lock('n', '{key}') ->> 'epoch'; SELECT", "3"),
          "append": (f"SELECT fence.fenced_append('n', '{{key}}', 1, '{owner(1)}', 0, '')", "ZF001"),
          "depose": ("SELECT fence.fence_depose('n', '{key}')", True)}
 

@@ -63,7 +63,8 @@ def test_every_caller_of_a_burst_gets_the_free_key(large, edition):
     with installed(large, edition) as db, busy_processors():
         holder, callers = db.connect(), [db.connect() for _ in range(30)]
         for _ in range(20):
-            assert rush(db, holder, callers, "SELECT fence_lock('n', 'k', wait_ms => 15000)") == []
+            assert rush(db, holder, callers,
+                        "BEGIN; SELECT fence_lock('n', 'k', wait_ms => 15000); COMMIT") == []
         assert db.ask("SELECT epoch FROM oplog_metadata") == 20 * 31
 
 

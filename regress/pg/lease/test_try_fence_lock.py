@@ -166,7 +166,7 @@ def test_an_error_does_not_depend_on_whether_the_key_is_free(scene, before):
 
 @ON_BOTH_EDITIONS
 def test_a_query_locks_only_the_rows_that_pass_its_other_conditions_and_in_no_subtransaction(scene):
-    db = scene.connect(user=USER)
+    (db := scene.connect(user=USER)).execute("BEGIN")
     assert scene.ask("SELECT count(*) FROM generate_series(1, 20) AS id"
                      " WHERE fence.try_fence_lock(%s, id) AND (id + 1) * 3 %% 4 + 1 = 1",
                      scene.key, by=db) == 5

@@ -53,7 +53,7 @@ def commit_what_is_replicated(primary, past):
         db.execute("SELECT fence.delegation_scope_set('files', 'external')")
         Lock(db, "short", "files").grant(1, 100)
         acquire(db, "known")
-        db.execute("SELECT fence.fence_lock('n', 'locked')")
+        db.execute("BEGIN; SELECT fence.fence_lock('n', 'locked'); COMMIT")
         log = Log(db, "deleted")
         log.claim(1)
         db.execute("SELECT fence.fenced_delete('n', 'deleted', 1, %s)", [owner(1)])
@@ -82,7 +82,8 @@ def commit_what_is_lost(primary, past):
     with session(primary) as db:
         past.unknown_space = Space(db)
         past.minted = mint(db, past)
-        past.locked = answer(db, "SELECT fence.fence_lock('n', 'locked')")
+        with db.transaction():
+            past.locked = answer(db, "SELECT fence.fence_lock('n', 'locked')")
         Lock(db, "device", "files").grant(1, 60_000)
         Log(db, "claimed").claim(2)
         past.idle.connection = db
@@ -166,7 +167,7 @@ def test_a_missed_lease_on_a_key_is_waited_out(successor):
 
 
 def test_a_key_that_was_only_locked_is_available_at_once(past, successor):
-    with session(successor, HOUR) as db:
+    with session(successor, HOUR) as db, db.transaction():
         locked = answer(db, "SELECT fence.fence_lock('n', 'locked', wait_ms => 0)")
         assert int(locked["epoch"]) > int(past.locked["epoch"])
 
@@ -182,7 +183,8 @@ def test_an_acquire_without_a_lease_waits_only_if_the_recorded_epoch_had_one(kin
     release, delete = "fence_release({}, 1, {})", "fenced_delete({}, 1, {})"
     with kind() as server, session(server) as db:
         free = [past_of("new"), past_of("claimed", claim),
-                past_of("acquired", "fence_acquire({}, 0)"), past_of("locked", "fence_lock({})"),
+                past_of("acquired", "fence_acquire({}, 0)"),
+                past_of("locked", "fence_lock({}); SELECT"),
                 past_of("released", claim, release), past_of("deleted", claim, delete),
                 past_of("checked", claim, "fence_renew({}, 1, {}, 0)"),
                 past_of("leased earlier", claim, renew, "oplog_metadata_upsert({}, 2, {})")]
@@ -199,7 +201,8 @@ def test_an_acquire_without_a_lease_waits_only_if_the_recorded_epoch_had_one(kin
                 assert won is (key in free), key
         assert [key for key in free + waiting if acquire(db, key)["owned"]] == free
         for key in waiting:
-            assert answer(db, f"SELECT fence.fence_lock('n', '{key}', 100, 0)") == "ZF016", key
+            with db.transaction(force_rollback=True):
+                assert answer(db, f"SELECT fence.fence_lock('n', '{key}', 100, 0)") == "ZF016", key
         assert [lease(db, key)["owned"] for key in free] == [True] * len(free)
 
 

@@ -24,8 +24,8 @@ CHANGES = [
     f"""oplog_metadata_upsert_many('all', '[{{"key": "staged", "epoch": 1}}]', '{A}')""",
     "fence_acquire('all', 'acquired', 0)",
     "try_fence_acquire('all', 'acquired', 0)",
-    "fence_lock('all', 'acquired')",
-    "try_fence_lock('all', 'acquired')",
+    "fence_lock('all', 'acquired'), random()",  # A lone lock would be refused.
+    "try_fence_lock('all', 'acquired'), random()",
     f"fence_renew({MINE})",
     f"""fence_renew_many('[{{"namespace": "all", "key": "k", "epoch": 1, "writer": "{A}"}}]')""",
     f"fence_campaign('all', 'led', '{A}')",

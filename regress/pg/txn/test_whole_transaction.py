@@ -103,6 +103,13 @@ def test_a_late_release_is_refused_only_beside_a_lasting_write(wallet):
     assert wallet.cents() == 0
 
 
+def test_a_resignation_beside_a_write_is_only_false(wallet):
+    """A campaign that has never won resigns too, so no transaction can rely on it to assert."""
+    wallet.scene.claim(2)
+    assert wallet.run(f"{ADD}; SELECT fence.fence_resign('n', {{key}}, '{owner(1)}')") is None
+    assert wallet.cents() == 1
+
+
 def test_one_statement_that_resends_and_writes_is_refused(wallet):
     both = f"WITH added AS ({ADD}) {APPEND}"
     assert [wallet.run(both), wallet.run(both), wallet.cents()] == [None, "ZF013", 1]

@@ -8,8 +8,11 @@ WRITERS = {name: f"6f1c2a9e-3b7d-4e58-9a41-0c5d8e2f7b6{number}"
 
 CALLS = {
     "acquire": "fence_acquire({ns}, 'k', 2000000)",
-    "lock": "fence_lock({ns}, 'k', 9000000, 0)",
-    "try_lock": "try_fence_lock({ns}, 'k', 10000000)",
+    # Without another volatile function, a lock in autocommit would be refused.
+    "lock": "fence_lock({ns}, 'k', 9000000, 0), random()",
+    # It answers with the owner in its statement's snapshot, which must be the one that it follows.
+    "try_lock": "CASE WHEN try_fence_lock({ns}, 'k', 10000000) THEN concat('after ', ("
+                "SELECT epoch FROM oplog_metadata WHERE namespace = {ns})) ELSE 'f' END, random()",
     "campaign": "fence_campaign({ns}, 'k', {new}, 3000000)",
     "once": "fence_once({ns}, 'k', {new}, 7, NULL, 4000000)",
     "claim": "oplog_metadata_upsert({ns}, 'k', 2, {new})",
@@ -23,12 +26,16 @@ CALLS = {
     "renew_many": "fence_renew_many(jsonb_build_array(jsonb_build_object("
                   "'namespace', {ns}, 'key', 'k', 'epoch', 1, 'writer', {old})), 8000000)",
     "release": "fence_release({ns}, 'k', 1, {old})",
+    "write_release": "fence_release({ns}, 'k', 1, {old}) FROM write_note({ns})",
     "resign": "fence_resign({ns}, 'k', {old})",
     "delete": "fenced_delete({ns}, 'k', 1, {old})",
     "append": "fenced_append({ns}, 'k', 1, {old}, 2, 'second')",
     "finish": "fence_finish({ns}, 'k', 1, {old}, '7/')",
 }
 ONLY_IN_AUTOCOMMIT = ("sweep", "purge")
+
+NOTES = """CREATE TABLE note(namespace text); CREATE INDEX ON note(namespace);
+CREATE FUNCTION write_note(text) RETURNS void LANGUAGE sql AS 'INSERT INTO note VALUES ($1)'"""
 
 LEASE = "fence_campaign({ns}, 'k', {old}, 1000000)"
 STATES: dict[str, list[str]] = {
@@ -50,6 +57,7 @@ SELECT jsonb_strip_nulls(jsonb_build_object('epoch', s.epoch, 'writer', s.writer
   'lease', (SELECT round(nullif(length_ms, 0), -6) FROM fence_internal.lease AS l
     WHERE namespace = %(ns)s AND l.epoch = s.epoch AND s.writer IS NOT NULL AND NOT s.deleted),
   'entries', s.length,
+  'notes', (SELECT count(*) FROM note WHERE namespace = %(ns)s),
   'values', (SELECT jsonb_object_agg(name, epoch) FROM fenced_values
     WHERE namespace = %(ns)s AND name <> 'fence.skipped'),
   'floor', (SELECT floor FROM fence_internal.namespace WHERE namespace = %(ns)s)))

@@ -4,7 +4,8 @@ from typing import Any, NamedTuple
 
 TRY_AGAIN = "try again"
 LOST = ("ZF001", "ZF003")
-END_OWNERSHIP = ("depose", "depose_epoch", "delete", "release", "resign")
+RELEASES = ("release", "write_release", "resign")
+END_OWNERSHIP = ("depose", "depose_epoch", "delete", *RELEASES)
 # A try waits for these calls, because they take no key.
 TAKE_NO_KEY = ("sweep", "purge", "renew", "renew_many", "append", "finish")
 
@@ -51,21 +52,25 @@ class Pair(NamedTuple):
         alone, after = self.serial[other], self.serial[other + me].answers[me]
         if Outcome({other: got.answers[other]}, got.state) == alone:
             lost = is_old_owners(self.serial[""]) and not is_old_owners(alone)
-            too_late = lost and call in ("release", "resign") and after == "f" and not began_late
+            too_late = lost and call in RELEASES and after == "f" and not began_late
             if lost and call in ("campaign_again", "once_again") and answer in LOST:
                 return "an owner's repeated poll is refused"
-            if too_late and answer in LOST and self.target != "extension":
+            asserts = self.target != "extension" or call == "write_release"
+            if too_late and answer in LOST and asserts:
                 return "a release is refused"
-            if (too_late and answer == "t" and self.target == "extension"
-                    and self.calls[other] in END_OWNERSHIP):
+            if too_late and answer == "t" and not asserts and self.calls[other] in END_OWNERSHIP:
                 return "a release returns true, but the other call ended the ownership"
             if lost and (self.target, call, self.calls[other], answer) == (
                     "sql", "delete", "delete", "ZF003"):
                 return "the second delete is refused"
+        in_turn = self.serial[other + me]
+        if (call == "try_lock" and self.calls[other] in ("sweep", "purge") and answer != TRY_AGAIN
+                and Outcome({**got.answers, me: after}, got.state) == in_turn):
+            return "a try has seen a key that was then removed"
         ownerless = {name: one for name, one in alone.state.items()
                      if name not in ("writer", "lease")}
         if (call, self.calls[other]) == ("once", "finish") and got == Outcome(
-                self.serial[other + me].answers, {**ownerless, "epoch": 2}):
+                in_turn.answers, {**ownerless, "epoch": 2}):
             return "a job is found done under a new epoch"
         return ""
 

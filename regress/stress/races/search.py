@@ -6,7 +6,8 @@ from typing import Iterator, Optional
 
 from pgserver import Server
 from stress.races.backend import Backend
-from stress.races.calls import CALLS, FINAL_STATE, ONLY_IN_AUTOCOMMIT, STATES, WRITERS, statement
+from stress.races.calls import (CALLS, FINAL_STATE, NOTES, ONLY_IN_AUTOCOMMIT, STATES, WRITERS,
+                                statement)
 from stress.races.outcomes import Outcome, Pair, comparable
 
 SCHEDULES = {
@@ -27,6 +28,7 @@ class Search:
         self.counts: Counter[str] = Counter()
         self.trace: list[tuple[str, str]] = []
         self.db = server.connect()
+        self.db.execute(NOTES)
         self.sessions = {name: Backend(name, server, self.db, self.trace) for name in "AB"}
         self.writers = {self.db.execute("SELECT fence_fingerprint(%s)", [writer]).fetchall()[0][0]:
                         name for name, writer in WRITERS.items()}

@@ -38,6 +38,12 @@ def test_one_pair(start, target):
     assert search.counts["a release is refused"]
 
 
+@pytest.mark.parametrize("target", ["block", "sql"])
+def test_a_try_compares_again_under_the_keys_lock(start, target):
+    """Only a pause inside the try lets a holder come and go after its first look."""
+    start(target, "released").run("try_lock", "lock", only_schedule=1)
+
+
 @LONG
 @pytest.mark.parametrize("state", STATES)
 @pytest.mark.parametrize("target", TARGETS)
@@ -66,12 +72,14 @@ def test_every_pair(start, target, state):
     ("extension", "renewal_locks", "expired", "acquire", "renew_many"),
     ("extension", "job_rechecks", "expired", "once", "finish"),
     ("extension", "sweep_rechecks", "expired", "sweep", "renew"),
+    ("extension", "try_snapshot", "released", "try_lock", "lock"),
     ("block", "commit_check", "claimed", "append", "claim"),
     ("sql", "awaits_renewer", "expired", "renew_many", "acquire"),
     ("sql", "renewal_locks", "expired", "acquire", "renew_many"),
     ("sql", "job_rechecks", "expired", "once", "finish"),
     ("sql", "sweep_rechecks", "expired", "sweep", "renew"),
     ("sql", "idle_rechecks", "released", "acquire", "campaign"),
+    ("sql", "try_rechecks", "released", "try_lock", "lock"),
     ("sql", "commit_lock", "claimed", "append", "claim")])
 def test_it_finds_a_race_without_a_layer(start, target, layer, state, a, b):
     build = variant.sql_build(layer) if target == "sql" else variant.without(layer, "pg")
