@@ -134,6 +134,7 @@ class Contract(Leases, Tables, Model):
         is_a = CALLS[name][1]
         demand(not self.doomed or is_a in ("read", "rows"), "ZF009",
                **getattr(self.doomed, "detail", {}))
+        self.tried_rows = self.tried_rows or is_a == "rows"
         before = self.now
         try:
             result = getattr(self, name)(*self.identify(name, list(given)))

@@ -5,6 +5,9 @@ from conformance.minted import stand_in
 OWNED = ("oplog_metadata_upsert", "n", "k", 5, "w1", None)
 HOUR = 3600000
 OPTIONAL = ("fence_namespace_set", "n", "optional", None)
+TRIED_IN_VAIN = [("BEGIN", None), ("try_fence_lock", "n", "k", False), ("COMMIT", None)]
+# More than the page of 1,000 that clients read.
+MANY = range(1100)
 
 
 def won(epoch):
@@ -282,19 +285,25 @@ CASES = {
         ("fence_campaign", "n", "k", "w1", HOUR, won(1)),
         ("fence_campaign", "n", "k", "w2", HOUR, waits(1)),
         ("fence_resign", "n", "k", "w1", True),
+        ("BEGIN", None),
         ("fence_lock", "n", "k", HOUR, 0, "ZF016"),
+        ("COMMIT", None),
         ("fence_resign", "n", "k", "w2", True),
+        ("fence_lock", "n", "k", HOUR, 0, "ZF012"),
+        ("BEGIN", None),
         ("fence_lock", "n", "k", HOUR, 0,
          {"epoch": 2, "writer": stand_in(1), "last": None, "remaining_ms": HOUR}),
+        ("COMMIT", None),
         ("fence_campaign", "n", "k", "w2", HOUR, won(3)),
     ],
     "a try passes neither a lease nor the line, and takes its key once": [
         ("fence_campaign", "n", "k", "w1", HOUR, won(1)),
-        ("try_fence_lock", "n", "k", False),
+        *TRIED_IN_VAIN,
         ("fence_campaign", "n", "k", "w2", HOUR, waits(1)),
         ("fence_resign", "n", "k", "w1", True),
-        ("try_fence_lock", "n", "k", False),
+        *TRIED_IN_VAIN,
         ("fence_resign", "n", "k", "w2", True),
+        ("try_fence_lock", "n", "k", "ZF012"),
         ("BEGIN", None),
         ("try_fence_lock", "n", "k", HOUR, True),
         ("try_fence_lock", "n", "k", True),
@@ -305,6 +314,43 @@ CASES = {
         ("try_fence_lock", "n", "k", HOUR, True),
         ("COMMIT", None),
         ("fence_campaign", "n", "k", "w2", HOUR, won(4)),
+    ],
+    "a late release and a resend let no write commit": [
+        ("fence_campaign", "n", "k", "w1", HOUR, won(1)),
+        ("fenced_append", "n", "k", 1, "w1", 1, "a", 1),
+        ("BEGIN", None),
+        ("row_insert", "item", 1, "k", 1, None, None),
+        ("fenced_append", "n", "k", 1, "w1", 1, "a", 1),
+        ("COMMIT", "ZF013"),
+        ("oplog_metadata_upsert", "n", "k", 2, "w2", 1),
+        ("BEGIN", None),
+        ("fence_release", "n", "k", 1, "w1", False),
+        ("row_insert", "item", 1, "k", 1, None, None),
+        ("fence_resign", "n", "k", "w1", False),
+        ("fence_release", "n", "k", 1, "w1", "ZF001"),
+        ("ROLLBACK", None),
+        ("item", []),
+    ],
+    "a successor's identical repeat is no resend": [
+        ("fence_namespace_set", "n", "required", True, None),
+        OWNED,
+        ("fenced_append", "n", "k", 5, "w1", 1, "a", 1),
+        ("oplog_metadata_upsert", "n", "k", 6, "w2", 1),
+        ("BEGIN", None),
+        ("fenced_append", "n", "k", 6, "w2", 1, "a", 1),
+        ("row_insert", "item", 1, "k", 1, None, None),
+        ("COMMIT", None),
+    ],
+    "a read without a limit returns every row": [
+        ("fence_campaign", "n", "k", "w1", HOUR, won(1)),
+        *(("fenced_append_many", "n", "k", 1, "w1", [*MANY[first:first + 100]], ["a"] * 100, 100)
+          for first in MANY[::100]),
+        ("oplog_read", "n", "k", [(idx, 1, b"a") for idx in MANY]),
+        ("oplog_read", "n", "k", 1, None, None, [(idx, 1, b"a") for idx in MANY[1:]]),
+        ("oplog_metadata_upsert_many", "m", [{"key": f"{n:04}", "epoch": 1} for n in MANY], "w1",
+         [{"key": f"{n:04}", "last": None} for n in MANY]),
+        ("oplog_keys", "m", [(f"{n:04}",) for n in MANY]),
+        ("oplog_keys", "m", "", "0000", None, [(f"{n:04}",) for n in MANY[1:]]),
     ],
     "a depose passes the line, and an assertion does not": [
         ("fence_campaign", "n", "k", "w1", HOUR, won(1)),

@@ -24,7 +24,7 @@ OUTSIDE = {
     "fence_release": 4, "fenced_append_text": 4, "fenced_put_text": 4, "fence_assert_keys": 0.3,
     "fence_campaign": 10, "fence_resign": 3, "fence_renew_many": 4, "fence_depose": 2.5,
     "fence_protect_columns": 1.2, "fence_protect_mode": 0.8, "fence_override": 0.1,
-    "fence_once": 4, "fence_finish": 3, "fence_sweep": 2.5, "fence_lock": 2, "try_fence_lock": 2,
+    "fence_once": 4, "fence_finish": 3, "fence_sweep": 2.5, "fence_lock": 1, "try_fence_lock": 1,
 }
 INSIDE = {
     "fenced_append": 15, "insert_fenced_append": 6, "fenced_append_many": 9, "fence_check": 4,
@@ -37,7 +37,7 @@ INSIDE = {
     "fenced_delete": 2, "fence_acquire": 4, "try_fence_acquire": 2, "fence_renew": 3,
     "fence_release": 5, "fence_campaign": 9, "fence_resign": 3, "fence_renew_many": 4,
     "fence_depose": 4, "fence_protect_columns": 1, "fence_protect_mode": 0.6, "fence_override": 1.5,
-    "fence_once": 3, "fence_finish": 3, "fence_lock": 4, "try_fence_lock": 4,
+    "fence_once": 3, "fence_finish": 3, "fence_lock": 6, "try_fence_lock": 6,
     **{call: 0.4 for call, (_, is_a) in CALLS.items() if "alone" in is_a},
 }
 DOOMED = {**{call: 2 if is_a == "rows" else 1 for call, (_, is_a) in CALLS.items()},
@@ -67,6 +67,7 @@ class Generator(LeaseCalls, LogCalls, TableCalls):
             return self.plan.pop(0)
         table = self.tables[0 if not self.model.stack else 2 if self.model.doomed else 1]
         call = self.random.choices(list(table), table.values())[0]
+        call = next((one for one in self.calls_beside_rows() if one in table), call)
         if call == "fenced_publish" and not self.model.stack and self.chance(0.4):
             self.plan = self.plan or self.publication()
             return self.plan.pop(0)
@@ -74,6 +75,14 @@ class Generator(LeaseCalls, LogCalls, TableCalls):
         if call in TAKE_NUMBERS and step[2] == "42" and self.chance(0.5):
             step[2] = 42
         return step
+
+    def calls_beside_rows(self):
+        """Random steps seldom release with nothing asserted, or commit a resend, beside a write."""
+        now = self.model.now
+        if now.written and not now.asserted and self.chance(0.4):
+            yield "fence_release"
+        if now.resent and self.chance(0.4):
+            yield "COMMIT" if now.written else "row_insert"
 
     def chance(self, share):
         return self.random.random() < share

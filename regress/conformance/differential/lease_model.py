@@ -104,10 +104,11 @@ class Leases:
             return {"owned": False, **refusal.detail}
 
     def fence_lock(self, where, lease_ms, _wait_ms):
+        demand(self.stack, "ZF012")
         return {**self.fence_acquire(where, 0), "remaining_ms": lease_ms}
 
     def try_fence_lock(self, where, _lease_ms=None):
-        demand(self.namespace(where[0]).mode != "unfenced", "ZF012")
+        demand(self.stack and self.namespace(where[0]).mode != "unfenced", "ZF012")
         is_owned = self.key(where).standing() == "owned" and not self.is_released(where)
         if is_owned and where in self.now.claims:
             return True
@@ -172,6 +173,13 @@ class Leases:
 
     def fence_release(self, where, epoch, writer):
         key = self.key(where)
+        own_delete = key.deleted and (key.epoch, key.writer) == (epoch, writer)
+        if self.now.written and not self.now.asserted and not own_delete:
+            self.judge_write(where, epoch, writer)
+        return self.release_if_owned(where, epoch, writer)
+
+    def release_if_owned(self, where, epoch, writer):
+        key = self.key(where)
         if (key.standing(), key.epoch, key.writer) != ("owned", epoch, writer):
             return False
         self.note(where, epoch)
@@ -180,7 +188,7 @@ class Leases:
 
     def fence_resign(self, where, writer):
         left = self.leave_line(where, writer)
-        return self.fence_release(where, self.key(where).epoch, writer) or left
+        return self.release_if_owned(where, self.key(where).epoch, writer) or left
 
     def fence_depose(self, where, epoch=None):
         key = self.key(where)

@@ -76,6 +76,9 @@ class State(NamedTuple):
     tables: dict = {}      # name: {id: row}
     protections: dict = {}  # of a table
     overridden: tuple = ()  # tables
+    written: bool = False   # the open transaction has changed a row of the application
+    stored: tuple = ()      # (where, idx) of the entries that it has stored
+    resent: Optional[dict] = None  # the detail about the first entry that it has sent again
 
 
 class Model:
@@ -85,8 +88,10 @@ class Model:
         self.doomed_by = 0  # with fewer claims than this left, the doom ends
         self.minted = 0     # writers, also by what was rolled back
         self.stack = []     # its BEGIN, as None, and savepoints: (name, state then)
+        self.tried_rows = False  # it has run a statement about rows, even one without effect
 
     def savepoint(self, name):
+        self.tried_rows = self.tried_rows and name is not None
         self.stack.append((name, self.now))
 
     def release(self, name):
@@ -107,16 +112,19 @@ class Model:
 
     def commit(self):
         first, then = self.doomed, self.release(None)
-        self.doomed, self.now = None, then if first else self.now
+        resent = self.now.written and self.now.resent
+        self.doomed, self.now = None, then if first or resent else self.now
         self.finish()
         demand(not first, "ZF009", **getattr(first, "detail", {}))
+        demand(not resent, "ZF013", **resent or {})
 
     def finish(self):
         """The end of a transaction that succeeds, also of a call in autocommit."""
         for where, epoch in self.now.releases:
             if self.key(where).epoch == epoch:
                 self.end_ownership(where)
-        self.now = self.now._replace(asserted={}, claims=(), releases=(), overridden=())
+        self.now = self.now._replace(asserted={}, claims=(), releases=(), overridden=(),
+                                     written=False, stored=(), resent=None)
 
     def end_ownership(self, where):
         """Returns whether there was one."""
@@ -191,7 +199,9 @@ class Model:
             demand(idx > key.mark and same and payload == stored[1], "ZF013", asserted_epoch=epoch)
         last = max(key.last, *(idx for idx, _ in rows))
         self.set_key(where, key._replace(entries=entries, last=last))
-        return len(entries) - len(key.entries)
+        new = [(where, idx) for idx in entries if idx not in key.entries]
+        self.now = self.now._replace(stored=(*self.now.stored, *new))
+        return len(new)
 
     def oplog_metadata_upsert(self, where, epoch, writer):
         key = self.key(where)
@@ -222,6 +232,9 @@ class Model:
 
     def fenced_append(self, where, epoch, writer, idx, payload):
         self.append(where, epoch, writer, [(idx, payload)])
+        if (where, idx) not in self.now.stored and self.key(where).entries[idx][0] == epoch:
+            detail = {"namespace": where[0], "key": where[1], "already_stored": True}
+            self.now = self.now._replace(resent=self.now.resent or detail)
         return idx
 
     def fenced_append_many(self, where, epoch, writer, idxs, payloads, expected_last=None):
@@ -317,13 +330,12 @@ class Model:
     def oplog_read(self, where, from_idx=0, to_idx=None, at_most=None):
         entries = self.key(where).entries
         first, end = from_idx or 0, MAX if to_idx is None else to_idx
-        return [(idx, *entries[idx]) for idx in sorted(entries)
-                if first <= idx <= end][:1000 if at_most is None else at_most]
+        return [(idx, *entries[idx]) for idx in sorted(entries) if first <= idx <= end][:at_most]
 
     def oplog_keys(self, namespace, prefix="", after=None, at_most=None):
         return [(key,) for (within, key), one in self.rows() if within == namespace
                 and not one.deleted and key.startswith(prefix or "") and key > (after or "")
-                ][:1000 if at_most is None else at_most]
+                ][:at_most]
 
     def rows(self):
         """In the order of bytes, which is that of code points."""

@@ -21,7 +21,8 @@ PASSED_AFTER_S = 1.9
 CALLS = {
     "acquire": "SELECT fence.try_fence_acquire({key}, {hour})",
     "acquire briefly": "SELECT fence.try_fence_acquire({key}, 0)",
-    "try lock": "SELECT fence.try_fence_lock({key}, {hour})",
+    # Without another volatile function, a try in autocommit would be refused.
+    "try lock": "SELECT fence.try_fence_lock({key}, {hour}), random()",
     "campaign": "SELECT fence.fence_campaign({key}, {writer}, {hour})",
     "once": "SELECT fence.fence_once({key}, {writer}, {epoch}, NULL, {hour})",
     "step": "SELECT fence.fence_step({key}, {epoch}, {writer}, '{steps} failed')",

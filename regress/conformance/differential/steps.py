@@ -4,11 +4,13 @@ A step is a list that JSON can hold: a call and its arguments, or a word of SQL'
 transactions. "w1" and the like are writers, bytes are text in UTF-8. A key that is a whole number
 is sent as one now and then.
 """
+import copy
 import json
 
 from conformance.differential import tables
 from conformance.differential.arguments import CALLS, VIEWS, fingerprint
 from conformance.differential.lease_model import UNTOLD
+from conformance.differential.model import Refused
 from conformance.minted import stand_in
 from conformance.run import WRITERS as STANDARD_WRITERS
 
@@ -52,8 +54,29 @@ def views(calls):
     return [view for view in VIEWS if VIEW_OF.get(view, view) in calls or view not in VIEW_OF]
 
 
+def is_left_open(step, model):
+    """Whether the answer depends on what the contract does not say. A statement that has changed no
+    row, or was undone, may count as a write, and a delete without an epoch as an assertion."""
+    may_have_written = bool(model.stack) and model.tried_rows and not model.now.written
+    if step[0] == "fence_release" and not model.now.asserted:
+        return may_have_written or model.now.written and bool(model.now.claims)
+    return step[0] == "COMMIT" and may_have_written and model.now.resent and not model.doomed
+
+
+def would_take_key(step, model):
+    """Whether a lock or an assertion would succeed after BEGIN."""
+    trial = copy.copy(model)
+    trial.stack = [(None, model.now)]
+    try:
+        return run_model(step, trial) is not False
+    except Refused:
+        return False
+
+
 def applies(step, model):
     """False for what SQL itself refuses: a step may have lost the one that it needs."""
+    if is_left_open(step, model):
+        return False
     protection = model.now.protections.get(step[1]) if step[0].startswith("row_") else None
     if protection and protection.owned is not None and step[0] == "row_upsert":
         return False  # SQLite needs the key of a conflicting row, whatever the upsert changes
@@ -74,7 +97,10 @@ def in_sql_edition(step, model):
     """False for what that edition lacks. Without ZF009, a doomed transaction only goes back."""
     if model.doomed:
         return step[0].startswith("ROLLBACK")
-    # Nor can it tell whether a call is inside a transaction block.
+    # Nor can it tell whether a call is inside a transaction block. So only its commit refuses a
+    # lone call, and only one that has taken the key.
+    if not model.stack and step[0] in ("fence_lock", "try_fence_lock", "fence_assert"):
+        return would_take_key(step, model)
     differ = ("fence_purge", "fence_sweep") if model.stack else ("fence_assert", "fence_override")
     return not step[0].startswith(("fenced_publish", "fence_namespace_set", "fence_reset", *differ))
 

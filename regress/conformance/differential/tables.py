@@ -54,7 +54,8 @@ class Tables:
     def store(self, table, gone=(), come=()):
         rows = {name: row for name, row in self.rows_of(table).items() if row not in gone}
         rows.update({row.id: Row(*row) for row in come})
-        self.now = self.now._replace(tables={**self.now.tables, table: rows})
+        self.now = self.now._replace(tables={**self.now.tables, table: rows},
+                                     written=self.now.written or bool(gone or come))
 
     def key_of(self, table, row):
         protection = self.now.protections[table]
