@@ -52,7 +52,7 @@ def test_a_lone_lock_is_refused_before_it_waits(scene: Scene) -> None:
     assert code(db, f"SELECT fence.try_fence_lock('n', '{scene.key}')") == "ZF012"
 
 
-@pytest.mark.parametrize("then, refused", [([], True), ([extended("SELECT")], False)],
+@pytest.mark.parametrize("then, refused", [([], True), ([extended("SELECT 1")], False)],
                          ids=["nothing", "a statement"])
 def test_after_a_late_sync_the_commit_decides(scene: Scene, then: list[bytes],
                                               refused: bool) -> None:
