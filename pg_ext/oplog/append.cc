@@ -122,16 +122,21 @@ int Append::store_run(const NewEntry* entries, int count) {
   return length;
 }
 
-// If an earlier transaction has stored the entry at this epoch, this one may be its repeat.
+// Unless this transaction has stored the entry itself, it may be a repeat of the one that did.
+// Under identical_repeat, that can have been an earlier owner's.
 void Append::check_repeat(int64_t idx) const {
-  bool resent = false;
-  scan_entries(append_.owner.name, idx, idx, SnapshotSelf, [&](const IndexScan& scan) {
-    resent = epoch_of_entry(scan.row()) == epoch() && !is_own_row(scan.row());
-    return !resent;
+  const OwnerCall& call = append_.owner;
+  bool own = false;
+  scan_entries(call.name, idx, idx, SnapshotSelf, [&](const IndexScan& scan) {
+    own = is_own_row(scan.row());
+    return !own;
   });
-  if (resent) {
-    Refusal refusal = refusal_by(found_, append_.owner.name, append_.owner.claimant,
-                                 reasons::resent_beside_writes);
+  if (!own) {
+    Refusal refusal =
+        ownership_refusal(&reasons::resent_beside_writes,
+                          record_of_row(epoch(), call.claimant.writer, false), call.claimant);
+    refusal.ns = call.name.ns;
+    refusal.key = call.name.key;
     refusal.number = idx;
     refusal.already_stored = true;
     note_resend(refusal);

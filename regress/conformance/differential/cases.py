@@ -331,7 +331,7 @@ CASES = {
         ("ROLLBACK", None),
         ("item", []),
     ],
-    "a successor's identical repeat is no resend": [
+    "a successor's identical repeat is a resend too": [
         ("fence_namespace_set", "n", "required", True, None),
         OWNED,
         ("fenced_append", "n", "k", 5, "w1", 1, "a", 1),
@@ -339,7 +339,7 @@ CASES = {
         ("BEGIN", None),
         ("fenced_append", "n", "k", 6, "w2", 1, "a", 1),
         ("row_insert", "item", 1, "k", 1, None, None),
-        ("COMMIT", None),
+        ("COMMIT", "ZF013"),
     ],
     "a read without a limit returns every row": [
         ("fence_campaign", "n", "k", "w1", HOUR, won(1)),

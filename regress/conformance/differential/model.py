@@ -232,7 +232,7 @@ class Model:
 
     def fenced_append(self, where, epoch, writer, idx, payload):
         self.append(where, epoch, writer, [(idx, payload)])
-        if (where, idx) not in self.now.stored and self.key(where).entries[idx][0] == epoch:
+        if (where, idx) not in self.now.stored:
             detail = {"namespace": where[0], "key": where[1], "already_stored": True}
             self.now = self.now._replace(resent=self.now.resent or detail)
         return idx

@@ -70,7 +70,8 @@ SELECT last_idx FROM oplog_status WHERE namespace = 'pl' AND key = 'mine';
 CREATE PROCEDURE two_parts(first_epoch bigint, second_epoch bigint) LANGUAGE plpgsql AS $$
 BEGIN
   INSERT INTO plpgsql_work VALUES ('first');
-  PERFORM append('mine', first_epoch, 2);
+  -- Unlike fenced_append, this may repeat its entry beside a write.
+  PERFORM fence.fenced_append_many('pl', 'mine', first_epoch, '11111111-1111-4111-8111-111111111111', '{2}', '{x}');
   COMMIT;
   INSERT INTO plpgsql_work VALUES ('second');
   PERFORM append('mine', second_epoch, 3);

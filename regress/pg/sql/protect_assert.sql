@@ -188,7 +188,7 @@ SELECT v FROM job WHERE id = 'mine';
 -- P8: COMMIT inside a procedure ends what was asserted, by whatever call.
 CREATE PROCEDURE in_parts(second boolean) LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM fence.fenced_append('pa', 'mine', 5, '11111111-1111-4111-8111-111111111111', 1, 'x');
+  PERFORM fence.fenced_append_many('pa', 'mine', 5, '11111111-1111-4111-8111-111111111111', '{1}', '{x}');
   UPDATE job SET v = 20 WHERE id = 'mine';
   COMMIT;
   IF second THEN
