@@ -58,7 +58,9 @@ class Pair(NamedTuple):
             asserts = self.target != "extension" or call == "write_release"
             if too_late and answer in LOST and asserts:
                 return "a release is refused"
-            if too_late and answer == "t" and not asserts and self.calls[other] in END_OWNERSHIP:
+            # Only after these calls does the outcome show that the release came second.
+            shows_order = self.calls[other] in (*END_OWNERSHIP, "try_lock")
+            if too_late and answer == "t" and not asserts and shows_order:
                 return "a release returns true, but the other call ended the ownership"
             if lost and (self.target, call, self.calls[other], answer) == (
                     "sql", "delete", "delete", "ZF003"):
