@@ -57,6 +57,8 @@ def views(calls):
 def is_left_open(step, model):
     """Whether the answer depends on what the contract does not say. A statement that has changed no
     row, or was undone, may count as a write, and a delete without an epoch as an assertion."""
+    if step[0] in ("fence_lock", "try_fence_lock") and not model.stack:
+        return model.namespace(step[1]).mode == "unfenced"  # Either ZF012 may come first.
     may_have_written = bool(model.stack) and model.tried_rows and not model.now.written
     if step[0] == "fence_release" and not model.now.asserted:
         return may_have_written or model.now.written and bool(model.now.claims)
