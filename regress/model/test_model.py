@@ -63,8 +63,8 @@ def names(kind):
     "-DALL_CALLS=false", "-DEPOCHS=1", "-DPROMOTIONS=0 -DEPOCHS=3",
     pytest.param("", id="whole")])
 def test_every_property_holds_in_every_state(tmp_path, bounds):
-    """The whole model has three times as many states as its first part."""
-    report = search(tmp_path, bounds.split(), ["-O1"])
+    """The states of the whole model fit only if they are compressed, which loses nothing."""
+    report = search(tmp_path, bounds.split(), ["-O1", "-DCOLLAPSE"])
     print(report)
     assert "Full statespace search" in report and ", errors: 0\n" in report
     # The verifier reports no errors also when it has run out of depth or memory.
