@@ -3,6 +3,7 @@
 #include <new>
 
 #include "core/base/layer.h"
+#include "sqlite_ext/admin/install.h"
 #include "sqlite_ext/base/host.h"
 #include "sqlite_ext/base/platform.h"
 #include "sqlite_ext/engine/clock.h"
@@ -275,6 +276,7 @@ int load_joined(sqlite3* db, char** message) noexcept {
     // Not in an empty file, whose PRAGMA encoding any CREATE would fix.
     if (connection->defensive != Defensive::pending) {
       prepare_transaction_table(connection);
+      repair_at_load(connection);
     }
   }
   release_connection(connection);

@@ -26,6 +26,10 @@ bool complete_copy(Connection* connection, WriteProgress* progress, Failure* fai
 bool repair_locked(Connection* connection, int* count, WriteProgress* progress,
                    Failure* failure) noexcept;
 
+// Protects the tables again that a migration tool has rebuilt without Fence. It does not wait for a
+// lock, and leaves all other damage for fence_doctor to report.
+void repair_at_load(Connection* connection) noexcept;
+
 }  // namespace fence
 
 #endif

@@ -6,8 +6,10 @@
 #include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/engine/own_rows.h"
 #include "sqlite_ext/protect/protect_calls.h"
 #include "sqlite_ext/state/schema_check.h"
+#include "sqlite_ext/txn/side_connection.h"
 #include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
@@ -123,7 +125,48 @@ bool run_flushed(Connection* connection, Write write, Failure* failure) noexcept
   return run_write(connection, judge, write, failure);
 }
 
+// Has a protected table with rows lost both its INSERT and its DELETE trigger?
+bool finds_rebuilt_table(Connection* connection) noexcept {
+  constexpr const char* without_triggers =
+      "SELECT relation FROM main.fence_protected_v1 WHERE relation COLLATE NOCASE NOT IN"
+      " (SELECT substr(name, 9, length(name) - 15) FROM main.sqlite_schema WHERE type = 'trigger'"
+      " AND (name GLOB 'fence_p_*_insert' OR name GLOB 'fence_p_*_delete'))%.*s";
+  OwnRows tables(connection);
+  Failure unread;
+  bool found = false;
+  if (tables.start(without_triggers, "", &unread)) {
+    while (!found && tables.step(&unread)) {
+      found = has_rows(connection, tables.text(0));
+    }
+  }
+  return found;
+}
+
 }  // namespace
+
+void repair_at_load(Connection* connection) noexcept {
+  sqlite3* db = connection->db;
+  if (!layer(Layer::load_repairs) || sqlite3_db_readonly(db, "main") != 0 ||
+      sqlite3_get_autocommit(db) == 0 || sqlite3_txn_state(db, nullptr) != SQLITE_TXN_NONE) {
+    return;
+  }
+  const NoBusyTimeout at_once(connection);
+  if (!finds_rebuilt_table(connection)) {
+    return;
+  }
+  // DEFENSIVE mode lets Fence write its tables only from inside a statement. After the read, SQLite
+  // does not call the application's own busy handler for the write lock.
+  constexpr const char* repair =
+      "BEGIN; SELECT 1 FROM main.sqlite_schema LIMIT 1; SELECT fence_repair(); COMMIT";
+  Failure failure;
+  connection->repairs_at_load = true;
+  if (!run_script(connection, repair, &failure)) {
+    roll_back(connection);
+    sqlite3_log(SQLITE_WARNING, "Fence could not protect a rebuilt table again: %s",
+                failure.message());
+  }
+  connection->repairs_at_load = false;
+}
 
 bool repair_locked(Connection* connection, int* count, WriteProgress* progress,
                    Failure* failure) noexcept {
@@ -168,7 +211,7 @@ void fence_repair(sqlite3_context* context, int, sqlite3_value**) {
   const bool has_reader = may_have_reader(connection->db);
   const CallScope scope(connection, &failure);
   const auto write = [&](WriteProgress* progress, Failure* failed) {
-    return repair_locked(connection, &count, progress, failed) &&
+    return (connection->repairs_at_load || repair_locked(connection, &count, progress, failed)) &&
            repair_protections(connection, has_reader, &tables, progress, failed);
   };
   const bool done = scope.entered() && check_may_change_schema(connection, &failure) &&

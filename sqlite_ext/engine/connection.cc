@@ -97,12 +97,14 @@ CallScope::CallScope(Connection* connection, Failure* failure, WhenDoomed when_d
       intent_(intent),
       marked_(!connection->in_call),
       limits_(connection->db),
+      own_writes_(connection),
       last_rowid_(sqlite3_last_insert_rowid(connection->db)) {
   if (!marked_) {
     failure->refuse(reasons::nested_call);
     return;
   }
   connection->in_call = true;
+  connection->writes.begin_call(connection);
   return_synchronous(connection);
   settle_defensive(connection);
   prepare_transaction_table(connection);

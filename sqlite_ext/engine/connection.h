@@ -16,6 +16,7 @@
 #include "sqlite_ext/engine/journal.h"
 #include "sqlite_ext/engine/statements.h"
 #include "sqlite_ext/protect/protected_tables.h"
+#include "sqlite_ext/txn/application_writes.h"
 #include "sqlite_ext/txn/transaction.h"
 
 namespace fence {
@@ -60,6 +61,7 @@ struct Connection {
   Ticket ticket;
   ProtectedTables protected_tables;
   Transaction transaction;
+  ApplicationWrites writes;
   bool transaction_table_tried = false;
   bool own_transaction = false;  // between begin_own and end_own
   RecentWriters writers;
@@ -89,6 +91,7 @@ struct Connection {
   bool armed = false;
   bool authorizer = false;
   Defensive defensive = Defensive::settled;
+  bool repairs_at_load = false;  // see repair_at_load
   Probe probe;
   // A call of Fence is under way: another one from inside it (a function of the
   // application in a trigger, a progress handler) would share its statements.
@@ -126,6 +129,7 @@ class CallScope {
   bool marked_;
   bool entered_ = false;
   LimitScope limits_;
+  OwnWrites own_writes_;
   // Inserting into Fence's tables must not change what the application sees.
   sqlite3_int64 last_rowid_;
 };

@@ -24,6 +24,10 @@ const Reason immutable_file = {Code::configuration, "database main was opened as
 
 namespace {
 
+const Reason moved_file = {Code::configuration,
+                           "file of database main was moved, replaced or deleted while it was open",
+                           "close every connection to it, then open the file again"};
+
 const char* file_name(sqlite3* db) noexcept { return sqlite3_db_filename(db, "main"); }
 
 bool vfs_has_no_locks(sqlite3* db) noexcept {
@@ -73,6 +77,10 @@ const Reason* storage_fault(Connection* connection, const JournalMode& mode) noe
   if (!layer(Layer::storage_check) || name == nullptr || *name == '\0') {
     return nullptr;
   }
+  // Others lock the file that has the name now, and yet share this one's WAL.
+  if (has_moved(connection->db) && layer(Layer::file_moved)) {
+    return &moved_file;
+  }
   if (opened_without_locks(connection)) {
     return &reasons::no_locks;
   }
@@ -94,7 +102,7 @@ bool check_storage(Connection* connection, Failure* failure) noexcept {
 
 bool CheckedStorage::check(Connection* connection, Failure* failure) noexcept {
   const sqlite3_file* file = open_journal(connection->db);
-  if (wal_ != nullptr &&
+  if (wal_ != nullptr && !has_moved(connection->db) &&
       ((file == wal_ && file->pMethods == methods_) || !layer(Layer::wal_left))) {
     // Resets it: left unfinished by the application, it would stand in the way of every COMMIT.
     const Use unasked(connection, Sql::journal_mode);

@@ -89,6 +89,10 @@ FENCE_STATEMENT(read_claimed,  // the same, and whether the key has a lease or a
 FENCE_STATEMENT(read_place,  // the entry at one idx
     "SELECT epoch, payload, writer FROM main.fence_oplog_v1"
     " WHERE namespace = +?1 AND key = +?2 AND idx = +?3")
+FENCE_STATEMENT(entry_rowid,
+    "SELECT rowid FROM main.fence_oplog_v1 WHERE namespace = +?1 AND key = +?2 AND idx = +?3")
+FENCE_STATEMENT(last_idx,
+    "SELECT max(idx) FROM main.fence_oplog_v1 WHERE namespace = +?1 AND key = +?2")
 FENCE_STATEMENT(read_value,
     "SELECT epoch, writer, value, seal FROM main.fence_value_v1"
     " WHERE namespace = +?1 AND key = +?2 AND name = +?3")

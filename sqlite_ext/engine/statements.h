@@ -57,6 +57,18 @@ inline bool check_interrupt(Connection* connection, int64_t turn, Failure* failu
   return turn % 1024 != 1023 || check_interrupt(connection, failure);
 }
 
+// Does a running statement pass test(sqlite3_stmt*, const char* sql)? Its text may be nullptr.
+template <typename Test>
+bool any_running(sqlite3* db, Test test) noexcept {
+  for (sqlite3_stmt* one = sqlite3_next_stmt(db, nullptr); one != nullptr;
+       one = sqlite3_next_stmt(db, one)) {
+    if (sqlite3_stmt_busy(one) != 0 && test(one, sqlite3_sql(one))) {
+      return true;
+    }
+  }
+  return false;
+}
+
 // Finalizes what is cached. Called when the table that owns the statements goes.
 void drop_statements(Connection* connection) noexcept;
 

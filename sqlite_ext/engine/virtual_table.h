@@ -170,9 +170,6 @@ int register_module(Connection* connection, const char* name) noexcept {
 // hidden column for each argument. Takes no lock beyond the reader's own and
 // asserts nothing. A table derives from it and says which arguments it takes.
 
-// How many rows are given where max is not.
-constexpr int64_t default_max = 1000;
-
 struct RowsCursor {
   sqlite3_vtab_cursor base{};
   sqlite3_stmt* rows = nullptr;  // lent by the connection
@@ -241,7 +238,7 @@ struct RowsTable : VirtualTable {
     info->orderByConsumed =
         info->nOrderBy == 1 && info->aOrderBy[0].iColumn == 0 && info->aOrderBy[0].desc == 0;
     info->estimatedCost = 100;
-    info->estimatedRows = default_max;
+    info->estimatedRows = 1000;
     return SQLITE_OK;
   }
 

@@ -28,7 +28,7 @@ constexpr int64_t turn_valid_ms = 100;
 // How long a wait on a side connection may miss sqlite3_interrupt on the caller's.
 constexpr int64_t interrupt_ms = 20;
 
-// A lock outside a transaction ends with its statement, so its hints must not advise that.
+// A lock is refused outside a transaction, so its hints must not advise that.
 constexpr const char* could_not_wait = "%k is not free, and the call could not wait because %f";
 const Reason cannot_wait = {
     Code::contended, could_not_wait,
@@ -312,6 +312,10 @@ void Acquire::explain_early_refusal(bool has_snapshot, Failure* failure) const n
 
 bool Acquire::run(Failure* failure) noexcept {
   sqlite3* db = caller_->db;
+  if (is_lock_ && !in_transaction(db) && layer(Layer::lock_inside)) {
+    failure->refuse(reasons::lock_outside);
+    return false;
+  }
   // A transaction that has deposed the key's owner, or has deleted or released the key, has a claim
   // too, but is not its owner.
   if (function_ == Function::try_lock &&

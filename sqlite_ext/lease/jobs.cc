@@ -210,7 +210,8 @@ bool finish(Connection* connection, const OwnerCall& call, const JobRun& run,
       !in_transaction(connection->db) && steps.known && decide(&ignored) && result->known) {
     return true;
   }
-  return run_write(connection, judge, write, failure);
+  // Others skip the job as soon as they see the mark, so a power cut must not take it back.
+  return run_durably(connection, judge, write, failure, OnRefusal::doom);
 }
 
 }  // namespace

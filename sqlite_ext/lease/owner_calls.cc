@@ -98,6 +98,21 @@ bool release_owned(Connection* connection, const OwnerCall& call, Failure* failu
   return !failure->failed();
 }
 
+// For a caller that is not the owner. Its transaction may rely on the release to assert its writes.
+bool check_late_release(Connection* connection, const OwnerCall& call, const LogState& log,
+                        Failure* failure) noexcept {
+  const DeleteVerdict verdict = judge_delete(log.ownership(), log.lives(), call.claimant);
+  const bool deleted_by_caller = verdict.action == DeleteAction::nothing;
+  if (!connection->writes.any() || connection->transaction.has_asserted() || deleted_by_caller ||
+      !layer(Layer::release_asserts)) {
+    return true;
+  }
+  failure->refuse(ownership_refusal(verdict.refusal, log.ownership(), call.claimant));
+  failure->name_key(call.name.ns, call.name.key);
+  doom(connection, failure->refusal());
+  return false;
+}
+
 bool release(Connection* connection, const OwnerCall& call, bool* owned,
              Failure* failure) noexcept {
   const auto judge = [](Failure*) { return true; };
@@ -107,7 +122,8 @@ bool release(Connection* connection, const OwnerCall& call, bool* owned,
       return false;
     }
     *owned = judge_owner(log.ownership(), call.claimant) == nullptr;
-    return !*owned || release_owned(connection, call, refused);
+    return *owned ? release_owned(connection, call, refused)
+                  : check_late_release(connection, call, log, refused);
   };
   return run_durably(connection, judge, write, failure, OnRefusal::go_on);
 }

@@ -106,6 +106,47 @@ bool begins_group(const AppendCall& call, int64_t first, const LogState& log) no
   return bytes <= most_group_bytes;
 }
 
+// After a statement that has stored that many entries.
+bool note_stored(Connection* connection, int count, Failure* failure) noexcept {
+  Transaction& transaction = connection->transaction;
+  if (!transaction.enlisted()) {
+    return true;
+  }
+  const int64_t rowid = sqlite3_last_insert_rowid(connection->db) - (count - 1);
+  const int64_t* first = transaction.first_entry.find({}, {});
+  if ((first != nullptr && *first <= rowid) ||
+      transaction.first_entry.push({}, {}, rowid, transaction.level)) {
+    return true;
+  }
+  failure->out_of_memory();
+  return false;
+}
+
+// The call's entry was there already. If an earlier transaction stored it, COMMIT checks that this
+// one has written nothing else.
+bool note_resend(Connection* connection, const AppendCall& call, Failure* failure) noexcept {
+  Transaction& transaction = connection->transaction;
+  if (!transaction.enlisted() || transaction.resent.size() > 0) {
+    return true;
+  }
+  const LogName& name = call.owner.name;
+  const int64_t idx = call.entries[0].idx;
+  int64_t rowid = 0;
+  if (!read_rowid(connection, name, idx, &rowid, failure)) {
+    return false;
+  }
+  const int64_t* first = transaction.first_entry.find({}, {});
+  if (first != nullptr && *first <= rowid) {
+    return true;
+  }
+  connection->writes.forget_staged(connection);
+  transaction.resender = call.owner.claimant;
+  if (!transaction.resent.push(name.ns, name.key, idx, transaction.level)) {
+    failure->out_of_memory();
+  }
+  return !failure->failed();
+}
+
 bool write_entries(Connection* connection, const AppendCall& call, int64_t fresh, LogState* log,
                    WriteProgress* progress, Failure* failure) noexcept {
   if (fresh > 0 && !bring_to_life(connection, call.owner, log, progress, failure)) {
@@ -119,15 +160,14 @@ bool write_entries(Connection* connection, const AppendCall& call, int64_t fresh
     }
     // Before the attempt: one that was cancelled may have stored its row all the same.
     progress->partial = true;
-    if (begins_group(call, i, *log)) {
-      if (!insert_entries(connection, call.owner, &entry, log, failure)) {
-        return false;
-      }
-      i += entry_group - 1;
-    } else if (!insert_entry(connection, call.owner.name, call.owner.claimant, entry.idx,
-                             entry.payload, log, failure)) {
+    const int count = begins_group(call, i, *log) ? entry_group : 1;
+    if (!(count > 1 ? insert_entries(connection, call.owner, &entry, log, failure)
+                    : insert_entry(connection, call.owner.name, call.owner.claimant, entry.idx,
+                                   entry.payload, log, failure)) ||
+        !note_stored(connection, count, failure)) {
       return false;
     }
+    i += count - 1;
     FENCE_FAILPOINT("append.entry_stored");
   }
   const bool late = log->record.late_sum != late_before;
@@ -149,7 +189,8 @@ bool run_append(Connection* connection, const AppendCall& call, int64_t* stored,
   };
   const auto write = [&](LogState* log, WriteProgress* progress, Failure* refused) {
     FENCE_FAILPOINT("append.locked");
-    if (!judge_entries(connection, call, *log, stored, refused)) {
+    if (!judge_entries(connection, call, *log, stored, refused) ||
+        (*stored == 0 && call.hides_resend && !note_resend(connection, call, refused))) {
       return false;
     }
     FENCE_FAILPOINT("append.judged");
@@ -174,6 +215,7 @@ bool append_one(Connection* connection, sqlite3_value** values, NewEntry* entry,
   AppendCall call;
   call.entries = entry;
   call.count = 1;
+  call.hides_resend = true;
   if (!read_owner_call(connection, values, &call.owner, failure) ||
       !read_number(values[4], reasons::bad_idx, &entry->idx, failure) ||
       !read_payload(values[5], &entry->payload, failure)) {

@@ -15,6 +15,7 @@ struct AppendCall {
   NewEntry* entries = nullptr;  // ascending idx, none twice
   int64_t count = 0;
   Maybe<int64_t> expected_last;
+  bool hides_resend = false;  // the caller is not told whether its one entry was new
 };
 
 // Stores all entries of the call or none. *stored: how many were not there yet.

@@ -298,6 +298,7 @@ struct AppendTable : VirtualTable {
       return failure.raise(table);
     }
     connection->transaction.logs.count_virtual();
+    connection->writes.count_virtual();
     *rowid = entry.idx;
     return SQLITE_OK;
   }

@@ -34,7 +34,7 @@ struct Bounds {
   KeyDigits digits;
   int64_t from = 0;
   int64_t to = greatest_number;
-  int64_t max = default_max;
+  int64_t max = greatest_number;
 };
 
 // The arguments stay here, because SQLite would copy them for every row of the statement.
@@ -43,6 +43,7 @@ struct ReadCursor : RowsCursor {
   char ns[longest_name];
   char key[longest_key];
   int64_t left = 0;  // of max
+  int64_t last = 0;  // the greatest idx to return
   // The entries in `ahead` come first, then the statement's own row if it has one.
   ReadAhead ahead;
   bool has_own_row = false;
@@ -79,12 +80,34 @@ struct ReadTable : RowsTable<ReadTable> {
            bound(arg_max, &bounds->max);
   }
 
+  // A statement sees its connection's later writes. Without another limit, a read would never end
+  // for a caller that appends an entry for each row.
+  static bool find_last(Connection* connection, ReadCursor* cursor, Failure* failure) noexcept {
+    const Bounds& bounds = cursor->bounds;
+    cursor->last = bounds.to;
+    if (bounds.to < greatest_number || bounds.max < greatest_number) {
+      return true;
+    }
+    Use use(connection, Sql::last_idx);
+    if (use.ready()) {
+      bind_field(use.get(), 1, text_field(bounds.name.ns));
+      bind_field(use.get(), 2, text_field(bounds.name.key));
+    }
+    if (!use.step()) {
+      failure->pass_on(connection->db, use.rc());
+      return false;
+    }
+    read_integer(use.get(), 0, &cursor->last);
+    return true;
+  }
+
   static bool start(Connection* connection, const Arguments<argument_count>& arguments,
                     RowsCursor* cursor, Failure* failure) noexcept {
     auto* own = static_cast<ReadCursor*>(cursor);
     Bounds& bounds = own->bounds = Bounds();
     if (!read_bounds(arguments, &bounds, failure) || !check_installed(connection, failure) ||
-        !open_rows(connection, Sql::read_entries, cursor, failure)) {
+        !open_rows(connection, Sql::read_entries, cursor, failure) ||
+        !find_last(connection, own, failure)) {
       failure->name_key(bounds.name.ns, bounds.name.key);
       return false;
     }
@@ -92,7 +115,7 @@ struct ReadTable : RowsTable<ReadTable> {
     bind_field(cursor->rows, 1, text_field(bounds.name.ns));
     bind_field(cursor->rows, 2, text_field(bounds.name.key));
     sqlite3_bind_int64(cursor->rows, 3, bounds.from);
-    sqlite3_bind_int64(cursor->rows, 4, bounds.to);
+    sqlite3_bind_int64(cursor->rows, 4, own->last);
     sqlite3_bind_pointer(cursor->rows, 5, &own->ahead, ReadAhead::pointer_type, nullptr);
     own->left = bounds.max;
     own->ahead.restart(0);
@@ -106,7 +129,7 @@ struct ReadTable : RowsTable<ReadTable> {
     int64_t idx = 0;
     if (cursor->reads_ahead && cursor->has_own_row &&
         sqlite3_column_bytes(cursor->rows, col_payload) > ReadAhead::most_bytes &&
-        read_integer(cursor->rows, col_idx, &idx) && idx < cursor->bounds.to) {
+        read_integer(cursor->rows, col_idx, &idx) && idx < cursor->last) {
       cursor->reads_ahead = false;
       sqlite3_reset(cursor->rows);
       sqlite3_bind_int64(cursor->rows, 3, idx + 1);
@@ -210,7 +233,7 @@ struct KeyRange {
   std::string_view prefix;
   std::string_view after;
   bool after_given = false;
-  int64_t max = default_max;
+  int64_t max = greatest_number;
 };
 
 struct KeysTable : RowsTable<KeysTable> {

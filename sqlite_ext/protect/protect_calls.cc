@@ -251,7 +251,20 @@ bool needs_repair(const TableState& state) noexcept {
   return false;
 }
 
+// A script without BEGIN may be about to refill an empty table, and would be refused.
+bool needs_repair_at_load(Connection* connection, const TableState& state) noexcept {
+  return state.part(ProtectionPart::insert) == PartState::missing &&
+         state.part(ProtectionPart::remove) == PartState::missing &&
+         has_rows(connection, state.shape().name());
+}
+
 }  // namespace
+
+bool has_rows(Connection* connection, std::string_view relation) noexcept {
+  OwnRows rows(connection);
+  Failure unread;
+  return rows.start("SELECT 1 FROM main.\"%.*w\"", relation, &unread) && rows.step(&unread);
+}
 
 bool read_relation(sqlite3_value* value, std::string_view* relation, Failure* failure) noexcept {
   if (sqlite3_value_type(value) != SQLITE_TEXT ||
@@ -331,7 +344,8 @@ bool repair_protections(Connection* connection, bool has_reader, int* count,
       return false;
     }
     // If another protected table has taken this name, only the caller knows whose settings apply.
-    if (!needs_repair(state) || renamed != nullptr) {
+    if (!needs_repair(state) || renamed != nullptr ||
+        (connection->repairs_at_load && !needs_repair_at_load(connection, state))) {
       continue;
     }
     WriteProgress written;

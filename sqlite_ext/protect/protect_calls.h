@@ -34,6 +34,9 @@ bool protect_copied(Connection* connection, const StoredProtection& wanted, Aren
 bool repair_protections(Connection* connection, bool has_reader, int* count,
                         WriteProgress* progress, Failure* failure) noexcept;
 
+// Does the table exist and have a row? False also if it cannot be read.
+bool has_rows(Connection* connection, std::string_view relation) noexcept;
+
 // Runs write(WriteProgress*, Failure*), which changes how a table is protected. It is flushed like
 // a claim, because a power cut must not bring back an exception that was withdrawn.
 template <typename Write>

@@ -2,6 +2,7 @@
 
 #include "core/base/layer.h"
 #include "sqlite_ext/engine/own_rows.h"
+#include "sqlite_ext/engine/statements.h"
 #include "sqlite_ext/state/sql_words.h"
 
 namespace fence {
@@ -19,15 +20,10 @@ bool is_replace(const SqlWords& words) noexcept {
 
 // Does the text of a running statement that writes pass the test, or is one unknown?
 template <typename Test>
-bool any_running(sqlite3* db, Test test) noexcept {
-  for (sqlite3_stmt* one = sqlite3_next_stmt(db, nullptr); one != nullptr;
-       one = sqlite3_next_stmt(db, one)) {
-    if (sqlite3_stmt_busy(one) != 0 && sqlite3_stmt_readonly(one) == 0 &&
-        (sqlite3_sql(one) == nullptr || test(sqlite3_sql(one)))) {
-      return true;
-    }
-  }
-  return false;
+bool any_writing(sqlite3* db, Test test) noexcept {
+  return any_running(db, [&](sqlite3_stmt* statement, const char* sql) {
+    return sqlite3_stmt_readonly(statement) == 0 && (sql == nullptr || test(sql));
+  });
 }
 
 // DROP TABLE, for one, deletes rows without saying so.
@@ -49,7 +45,7 @@ bool statement_replaces(const char* sql) noexcept {
 }  // namespace
 
 bool LateConflicts::may_replace(sqlite3* db) const noexcept {
-  return schema_replaces || any_running(db, statement_replaces);
+  return schema_replaces || any_writing(db, statement_replaces);
 }
 
 void SideEffects::forget() noexcept {
@@ -122,10 +118,7 @@ void SideEffects::read_assignments(Effect effect, SqlWords* words) noexcept {
 
 // At the last word before a statement's table.
 void SideEffects::read_write(Effect* effect, SqlWords* words) noexcept {
-  words->next();
-  if (words->precedes(".") && words->next()) {
-    words->next();
-  }
+  words->next_table();
   effect->target = words->name(&arena_);
   add(*effect);
 }
@@ -272,7 +265,7 @@ bool SideEffects::leads_to(std::string_view table, Starts starts, Matters matter
 
 bool SideEffects::may_change_own_row(sqlite3* db, std::string_view table,
                                      Failure* failure) noexcept {
-  return any_running(db, [&](const char* sql) {
+  return any_writing(db, [&](const char* sql) {
     SideEffects statement;
     SqlWords words(sql);
     statement.read_statements({}, &words);

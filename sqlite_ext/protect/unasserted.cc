@@ -1,8 +1,65 @@
 #include "sqlite_ext/protect/unasserted.h"
 
+#include "core/base/layer.h"
+#include "sqlite_ext/state/sql_words.h"
+
 namespace fence {
 
 namespace {
+
+const Reason changed_by_drop = {
+    Code::not_asserted,
+    "cannot drop a table whose foreign key actions would change rows of protected table \"%f\"",
+    "to rebuild the table, run PRAGMA foreign_keys = OFF before BEGIN; to remove those rows, "
+    "DELETE them first"};
+
+// Is it a DROP TABLE? Then `words` is left at the table's name.
+bool finds_dropped_table(SqlWords* words) noexcept {
+  while (words->next() && words->is(";")) {
+  }
+  if (!words->is("DROP") || !words->next() || !words->is("TABLE")) {
+    return false;
+  }
+  if (words->precedes("IF")) {
+    words->next();
+    words->next();
+  }
+  return words->next_table();
+}
+
+// With foreign keys on, DROP TABLE deletes the table's rows first. A migration that rebuilds a
+// parent does not mean to empty its children, whatever else it may do to them.
+bool check_no_drop(Connection* connection, CheckedRow* row, Failure* failure) noexcept {
+  Transaction& transaction = connection->transaction;
+  if ((transaction.no_drop.known && transaction.no_drop.value == transaction.statement_number) ||
+      !layer(Layer::drop_cascade)) {
+    return true;
+  }
+  Arena arena;
+  bool drops = false;
+  const bool drops_another = any_running(connection->db, [&](sqlite3_stmt*, const char* sql) {
+    SqlWords words(sql == nullptr ? "" : sql);
+    if (!finds_dropped_table(&words)) {
+      return false;
+    }
+    drops = true;
+    return !same_name(words.name(&arena), row->table);
+  });
+  if (arena.failed()) {
+    failure->out_of_memory();
+  } else if (drops_another) {
+    TextSink(row->shown, sizeof row->shown).put(shortened_name(row->table));
+    Refusal refusal;
+    refusal.reason = &changed_by_drop;
+    refusal.fault = row->shown;
+    refusal.ns = row->ns;
+    refusal.key = row->has_valid_key ? row->key : std::string_view();
+    failure->refuse(refusal);
+  } else if (!drops && transaction.enlisted()) {  // else Fence would not hear of the next statement
+    transaction.no_drop = transaction.statement_number;
+  }
+  return !failure->failed();
+}
 
 void log_write(CheckedRow* row) noexcept {
   TextSink(row->shown, sizeof row->shown).put(shortened_name(row->table));
@@ -81,7 +138,8 @@ bool admit_unasserted(Connection* connection, CheckedRow* row, TableRule* rule,
   write.overridden = connection->transaction.overrides.find({}, rule->relation) != nullptr;
   write.is_insert = row->is_insert;
   write.has_valid_key = row->has_valid_key;
-  if (judge_unasserted(write, rule->inserts, rule->mode) == Outcome::refused ||
+  if ((!row->is_insert && !check_no_drop(connection, row, failure)) ||
+      judge_unasserted(write, rule->inserts, rule->mode) == Outcome::refused ||
       !writes_main(*connection) ||
       !check_shared_table(connection, row->table, row->file, rule, failure)) {
     return false;

@@ -275,6 +275,22 @@ bool read_place(Connection* connection, const LogName& name, int64_t idx, std::s
   return true;
 }
 
+bool read_rowid(Connection* connection, const LogName& name, int64_t idx, int64_t* rowid,
+                Failure* failure) noexcept {
+  Use use(connection, Sql::entry_rowid);
+  if (use.ready()) {
+    bind_field(use.get(), 1, text_field(name.ns));
+    bind_field(use.get(), 2, text_field(name.key));
+    bind_field(use.get(), 3, integer_field(idx));
+  }
+  if (!use.step()) {
+    failure->pass_on(connection->db, use.rc());
+    return false;
+  }
+  *rowid = sqlite3_column_int64(use.get(), 0);
+  return true;
+}
+
 bool insert_entry(Connection* connection, const LogName& name, const Claimant& owner, int64_t idx,
                   std::string_view payload, LogState* log, Failure* failure) noexcept {
   const bool late = idx < log->end.last;

@@ -65,6 +65,10 @@ bool recall_log(Connection* connection, const OwnerCall& call, LogState* log,
 bool read_place(Connection* connection, const LogName& name, int64_t idx, std::string_view payload,
                 Place* place, Failure* failure) noexcept;
 
+// Reads the rowid of an entry that read_place has found.
+bool read_rowid(Connection* connection, const LogName& name, int64_t idx, int64_t* rowid,
+                Failure* failure) noexcept;
+
 // Stores an entry at a free place and moves log along; late entries change
 // log->record, which must then be stored as well.
 bool insert_entry(Connection* connection, const LogName& name, const Claimant& owner, int64_t idx,

@@ -43,6 +43,9 @@ class SqlWords {
     return ahead.next() && ahead.is(keyword);
   }
 
+  // Advances to the name of the table that follows, past that of its schema.
+  bool next_table() noexcept { return next() && (!precedes(".") || (next() && next())); }
+
   // The word without its quotes; empty if memory has run out.
   std::string_view name(Arena* arena) const noexcept {
     const char quote = word_.empty() ? '\0' : closing_quote(word_[0]);

@@ -2,6 +2,7 @@
 
 #include "core/base/layer.h"
 #include "core/delegation/delegation.h"
+#include "core/oplog/append.h"
 #include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/virtual_table.h"
@@ -28,7 +29,8 @@ template <typename Act>
 void for_each_stack(Transaction* transaction, Act act) noexcept {
   for (AssertedKeys* stack :
        {&transaction->keys, &transaction->claims, &transaction->releases, &transaction->shards,
-        &transaction->locks, &transaction->overrides, &transaction->warned}) {
+        &transaction->locks, &transaction->resent, &transaction->first_entry,
+        &transaction->overrides, &transaction->warned}) {
     act(stack);
   }
 }
@@ -51,6 +53,24 @@ bool check_locks(Connection* connection, Failure* failure) noexcept {
   refusal.of_delegation = true;
   failure->refuse(refusal);
   connection->evidence.keep(refusal);
+  return false;
+}
+
+// A transaction that has sent an entry again may be a repeat of the one that stored it.
+bool check_resent(Connection* connection, Failure* failure) noexcept {
+  const Transaction& transaction = connection->transaction;
+  if (transaction.resent.size() == 0 || !connection->writes.any() || !layer(Layer::resend_alone)) {
+    return true;
+  }
+  const Claimant& sender = transaction.resender;
+  Refusal refusal = ownership_refusal(&reasons::resent_beside_writes,
+                                      record_of_row(sender.epoch, sender.writer, false), sender);
+  LogName name;
+  refusal.number = transaction.resent.at(0, &name);
+  refusal.ns = name.ns;
+  refusal.key = name.key;
+  refusal.already_stored = true;
+  failure->refuse(refusal);
   return false;
 }
 
@@ -84,7 +104,8 @@ struct TransactionTable : VirtualTable {
 
   static bool may_drop(Connection* connection, sqlite3_vtab* table) noexcept {
     Transaction& transaction = connection->transaction;
-    const bool judges = transaction.doomed || transaction.durable || transaction.locks.size() > 0;
+    const bool judges = transaction.doomed || transaction.durable ||
+                        transaction.locks.size() + transaction.resent.size() > 0;
     if (!judges || !layer(Layer::tx_destroy)) {
       // SQLite forgets a dropped table without a word about its transaction.
       if (transaction.carrier == table) {
@@ -130,10 +151,12 @@ struct TransactionTable : VirtualTable {
 
   static int sync(sqlite3_vtab* table) noexcept {
     Connection* connection = connection_of(table);
+    const OwnWrites own_writes(connection);
     Failure failure;
     if (connection->transaction.doomed) {
       failure.refuse_doomed(connection->transaction.first.get());
-    } else if (check_locks(connection, &failure) && prepare_commit(connection, &failure)) {
+    } else if (check_locks(connection, &failure) && check_resent(connection, &failure) &&
+               prepare_commit(connection, &failure)) {
       return SQLITE_OK;
     }
     return failure.raise(table);
@@ -147,13 +170,17 @@ struct TransactionTable : VirtualTable {
 
   static int end(sqlite3_vtab* table, bool rolled_back) noexcept {
     Connection* connection = connection_of(table);
+    connection->writes.update(connection);
+    connection->writes.end_transaction(rolled_back);
     connection->transaction.clear();
     connection->protected_tables.end_transaction(rolled_back);
     return SQLITE_OK;
   }
 
   static int savepoint(sqlite3_vtab* table, int number) noexcept {
-    Transaction& transaction = connection_of(table)->transaction;
+    Connection* connection = connection_of(table);
+    Transaction& transaction = connection->transaction;
+    connection->writes.update(connection);
     transaction.level = number + 1;
     transaction.statement_compared = false;  // a statement that fires triggers opens a savepoint
     ++transaction.statement_number;
@@ -161,11 +188,13 @@ struct TransactionTable : VirtualTable {
   }
 
   static int release(sqlite3_vtab* table, int number) noexcept {
-    Transaction& transaction = connection_of(table)->transaction;
+    Connection* connection = connection_of(table);
+    Transaction& transaction = connection->transaction;
     const int level = number < 0 ? 0 : number;
     if (transaction.level > level) {
       transaction.level = level;
     }
+    connection->writes.lower_to(transaction.level);
     for_each_stack(&transaction, [&](AssertedKeys* stack) { stack->lower_to(transaction.level); });
     return SQLITE_OK;
   }
@@ -176,6 +205,8 @@ struct TransactionTable : VirtualTable {
   static int rollback_to(sqlite3_vtab* table, int number) noexcept {
     Connection* connection = connection_of(table);
     Transaction& transaction = connection->transaction;
+    connection->writes.update(connection);
+    connection->writes.forget_above(number);
     transaction.level = number + 1;  // SQLite drops the later savepoints without xRelease
     for_each_stack(&transaction, [&](AssertedKeys* stack) { stack->forget_above(number); });
     if (number < 0 || transaction.doomed_claim > transaction.claims.size()) {

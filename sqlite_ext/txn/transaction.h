@@ -45,6 +45,7 @@ struct Transaction {
   bool statement_compared = false;
   // Changes at least with each statement that fires triggers, and is never used again.
   uint64_t statement_number = 0;
+  Maybe<uint64_t> no_drop;  // the last of these numbers at which no DROP TABLE was running
   // It changes ownership, so its COMMIT is flushed.
   bool durable = false;
   // It has begun a new incarnation, which a ROLLBACK would undo.
@@ -56,6 +57,12 @@ struct Transaction {
   AssertedKeys releases;  // keys that lose the owner of this epoch at COMMIT
   AssertedKeys shards;    // by their space and their number as text
   AssertedKeys locks;     // delegations, each with when it ends (see DelegationEnd)
+  // The first entry that was sent again, with its idx, and who sent it.
+  AssertedKeys resent;
+  Claimant resender;
+  // Under an empty name, the lowest rowid of the entries that it has stored. SQLite numbers a new
+  // row above all others, so the entries of earlier transactions are below it.
+  AssertedKeys first_entry;
   // Protected tables, by their stored name and with an empty namespace.
   AssertedKeys overrides;
   AssertedKeys warned;    // whose warned_at is up to date
@@ -63,6 +70,7 @@ struct Transaction {
   KnownLogs logs;
 
   bool enlisted() const noexcept { return carrier != nullptr; }
+  bool has_asserted() const noexcept { return keys.size() + shards.size() + locks.size() > 0; }
   void clear() noexcept;
 };
 
