@@ -155,6 +155,22 @@ TEST_P(Durability, a_power_cut_undoes_no_lease_and_no_committed_claim_of_a_trans
   }
 }
 
+TEST_P(Durability, the_mark_of_a_finished_job_is_flushed_as_a_claim_is) {
+  int job = 0;
+  for (const bool joined : {false, true}) {
+    const std::string key = "('n', 'job" + std::to_string(++job) + "', ";
+    const std::string run =
+        db.value("SELECT json_extract(fence_once" + key + quoted(w1) + ", 1), '$.run')");
+    const std::string call =
+        "SELECT fence_finish" + key + "1, " + quoted(w1) + ", " + quoted(run) + ")";
+    vfs.reset();
+    ASSERT_OK(db, joined ? "BEGIN;" + call + "; COMMIT" : call);
+    EXPECT_GE(vfs.syncs(), 1);
+    EXPECT_EQ(vfs.unflushed(), "");
+    EXPECT_EQ(db.value("PRAGMA synchronous"), level);
+  }
+}
+
 TEST_P(Durability, a_change_of_protection_is_flushed_as_a_claim_is) {
   for (const std::string call :
        {"SELECT fence_protect('note', 'n', '[]', 'k')",

@@ -94,7 +94,7 @@ def test_a_lock_passes_waiters_that_need_the_write_lock_of_its_transaction(db, q
     assert json.loads(owner)["epoch"] == str(EPOCH + 1)
 
 
-@pytest.mark.parametrize("begin", ["", "BEGIN IMMEDIATE"])
+@pytest.mark.parametrize("begin", ["BEGIN", "BEGIN IMMEDIATE"])
 def test_a_try_passes_no_waiter(db, queue_up, begin):
     waiter = queue_up()
     waiter.kill()  # Its place stays, and it cannot take the key first.
@@ -103,14 +103,14 @@ def test_a_try_passes_no_waiter(db, queue_up, begin):
     assert db.execute("SELECT try_fence_lock('n', 'k')").fetchone() == (0,)
 
 
-@pytest.mark.parametrize("begin", ["", "BEGIN", "BEGIN IMMEDIATE"])
+@pytest.mark.parametrize("begin", ["SAVEPOINT s", "BEGIN", "BEGIN IMMEDIATE"])
 def test_a_lock_that_was_rolled_back_refuses_no_try(db, begin):
     release(db)
     db.executescript(f"BEGIN; SELECT fence_lock('n', 'k'); ROLLBACK; {begin}")
     assert db.execute("SELECT try_fence_lock('n', 'k')").fetchone() == (1,)
 
 
-@pytest.mark.parametrize("begin", ["", "BEGIN"])
+@pytest.mark.parametrize("begin", ["SAVEPOINT s", "BEGIN"])
 def test_a_try_waits_for_a_locked_file_as_a_write_does(db, path, begin):
     release(db)
     with contextlib.closing(connect(path, isolation_level=None, timeout=0.05,
@@ -262,7 +262,7 @@ def test_a_call_that_cannot_wait_says_why(db, statements, tail, why):
         db.execute("SELECT fence_acquire('n', 'k', 0, 5000)" + tail)
     with pytest.raises(sqlite3.Error, match="^ZF016.* is leased to"):
         db.execute("SELECT fence_acquire('n', 'k')" + tail)
-    db.executescript(statements)  # That has committed the transaction before it.
+    db.executescript(statements or "BEGIN")  # That has committed the transaction before it.
     with pytest.raises(sqlite3.Error, match=f"^ZF016.*{why}.*; hint: run ROLLBACK, and") as refused:
         db.execute("SELECT fence_lock('n', 'k')" + tail)
     assert "outside a transaction" not in str(refused.value)
@@ -338,8 +338,8 @@ def test_a_neighbours_snapshot_in_a_shared_cache_hides_no_takeover(db, path, cal
 
 
 @pytest.mark.quick
-@pytest.mark.parametrize("loaded, code", [(True, "ZF016"), (False, "ZF012")])
-def test_a_lease_holds_after_the_files_folder_is_renamed(path, loaded, code):
+@pytest.mark.parametrize("loaded", [True, False])
+def test_a_lease_holds_after_the_files_folder_is_renamed(path, loaded):
     folder = path.parent / "before"
     folder.mkdir()
     name = shutil.copy(path, folder)
@@ -352,7 +352,7 @@ def test_a_lease_holds_after_the_files_folder_is_renamed(path, loaded, code):
             folder.rename(path.parent / "after")
             rival.enable_load_extension(True)
             rival.load_extension(EXTENSION)
-            with pytest.raises(sqlite3.Error, match=f"^{code}"):
+            with pytest.raises(sqlite3.Error, match="^ZF012.*moved"):
                 rival.executescript("BEGIN IMMEDIATE; SELECT fence_acquire('n', 'k')")
 
 
