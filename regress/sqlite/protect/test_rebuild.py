@@ -107,6 +107,7 @@ class Work(models.Model):
         app_label, db_table = "shop", "work"
 wider = models.BigIntegerField(primary_key=True)
 wider.set_attributes_from_name("step")
+wider.model = Work
 with connection.schema_editor() as editor:
     editor.alter_field(Work, Work._meta.get_field("step"), wider)
 """

@@ -31,4 +31,4 @@ def test_calls_are_refused(template: Path, tmp_path: Path, mode: str, replaced: 
                 db.executescript(call)
             db.rollback()
         (capabilities,), = db.execute("SELECT fence_capabilities()")
-        assert json.loads(capabilities)["writable"] is False
+        assert json.loads(capabilities)["fencing"] is False
