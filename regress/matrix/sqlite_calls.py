@@ -2,7 +2,7 @@
 import hashlib
 import re
 
-from matrix.calls import EPOCH, FALSE, HOLDER, SQLITE, TRUE, table_of
+from matrix.calls import ALONE, EPOCH, FALSE, HOLDER, SQLITE, TRUE, table_of
 
 SPELLINGS = {
     r"::\w+": "",
@@ -30,6 +30,8 @@ def translated(_, call):
         return sql
 
     call = call._replace(**call.sqlite)
+    if call.sql.startswith(("fence_lock(", "try_fence_lock(")):
+        call = call._replace(needs=~ALONE)
     returns = RESULTS.get(call.returns, call.returns.replace('": ', '":').replace("true|", "1|"))
     return call._replace(
         sql=spell(call.sql), each=spell(call.each), returns=returns,

@@ -105,6 +105,8 @@ class SqliteCell(Cell):
     def __init__(self, call, context, session, helper):
         super().__init__(call, context, session, helper)
         session.call = call
+        if call.is_resend and context.writes:
+            self.error = self.error or "ZF013"
         for trait in call.refused.keys() & context.traits.split():
             self.error = call.refused[trait]
 

@@ -31,6 +31,11 @@ class Context(NamedTuple):
     traits: str = ""
 
     @property
+    def writes(self):
+        """Does the application write in the call's transaction?"""
+        return self.notes or RETURNING in self.layers
+
+    @property
     def notes(self):
         """Does the application store a row in `noted` for each repetition?"""
         return self.scope != ALONE and not {RETURNING, in_failed_cursor} & set(self.layers)
@@ -124,7 +129,11 @@ def between(before, after, after_error=None):
         except sqlite3.Error:
             db.run(after if after_error is None else after_error)
             raise
-        db.run(after)
+        try:
+            db.run(after)
+        except sqlite3.IntegrityError:
+            db.rollback()  # If RELEASE cannot commit, SQLite leaves an empty transaction open.
+            raise
         return results
     return layer
 
@@ -181,6 +190,8 @@ def beside(sql):
                     rows += cursor.fetchall()
                     assert len(rows) == JOBS, f"the open statement returned {len(rows)} rows"
             except sqlite3.Error as error:
+                if str(error).startswith("ZF013") and db.call.is_resend:
+                    raise  # The statement's end is the commit.
                 raise AssertionError(f"the open statement failed: {error}") from None
     return layer
 
