@@ -438,6 +438,12 @@ BEGIN
   RETURN name;
 END $$;
 
+-- Whether it is a JSON array of at most that many elements. Only then are they worth checking.
+-- [PUBLIC may execute]
+CREATE OR REPLACE FUNCTION fence_internal.fits(list jsonb,
+  most integer) RETURNS boolean IMMUTABLE LANGUAGE sql
+RETURN CASE jsonb_typeof(list) WHEN 'array' THEN jsonb_array_length(list) <= most END;
+
 -- Checks a JSON array whose elements have these faults, or NULL where they have none.
 -- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.check_list(list jsonb, name text, most integer,
@@ -447,11 +453,11 @@ RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
   fault pg_catalog.text := CASE
     WHEN jsonb_typeof(list) IS DISTINCT FROM 'array' THEN name || ' is not a JSON array'
+    WHEN jsonb_array_length(list) > most
+      THEN format('%s has %s elements, but the limit is %s', name, jsonb_array_length(list), most)
     WHEN EXISTS (SELECT FROM jsonb_path_query(list, 'strict $.**{2000}') AS v
         WHERE jsonb_typeof(v) IN ('array', 'object'))
       THEN name || ' is nested more than 2000 levels deep'
-    WHEN jsonb_array_length(list) > most
-      THEN format('%s has %s elements, but the limit is %s', name, jsonb_array_length(list), most)
     ELSE (SELECT format('element %s of %s %s', f.place, name, f.words)
       FROM unnest(faults) WITH ORDINALITY AS f(words, place) WHERE f.words IS NOT NULL
       ORDER BY f.place LIMIT 1) END;
@@ -713,11 +719,18 @@ END $$;
 
 CREATE OR REPLACE FUNCTION fence_internal.current_timeline() RETURNS bigint IMMUTABLE LANGUAGE
   plpgsql AS $$
+DECLARE
+  instance pg_catalog.text;
 BEGIN
   IF pg_is_in_recovery() THEN  -- a plan made now could outlive a promotion
     RAISE read_only_sql_transaction USING MESSAGE = 'cannot use ownership on a standby';
   END IF;
   BEGIN
+    -- Aurora refuses the WAL functions. After a failover or a restore, another instance writes.
+    IF to_regprocedure('aurora_db_instance_identifier()') IS NOT NULL THEN
+      EXECUTE 'SELECT aurora_db_instance_identifier()' INTO instance;
+      RETURN hashtextextended(instance, 0) & 9223372036854775807;
+    END IF;
     RETURN ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint;
   EXCEPTION WHEN OTHERS THEN
     RETURN 0;
@@ -901,7 +914,8 @@ BEGIN
   RETURN fence_internal.adopt(true);
 END $$;
 
--- A timeline whose number is one less is the parent, or a sibling whose claims never got here.
+-- A timeline whose number is one less is the parent, or a sibling whose claims never got here. On
+-- Aurora no record has that number, so this only ends the wait.
 CREATE OR REPLACE FUNCTION fence.fence_lineage_accept() RETURNS bigint SECURITY DEFINER LANGUAGE
   plpgsql AS $$
 BEGIN
@@ -1708,7 +1722,7 @@ BEGIN
       USING ERRCODE = '01Z01',
       HINT = format('if it is paused, run SELECT pg_terminate_backend(%s) as its role; to let Fence'
           ' do that, have all owners log in as one role, or GRANT pg_signal_backend,'
-          ' pg_read_all_stats TO %s; docs/operations/managed.md lists other causes, such as a'
+          ' pg_monitor TO %s; docs/operations/managed.md lists other causes, such as a'
           ' COPY that may be alive',
         pid,
         (SELECT fence_internal.escaped(n.nspowner::regrole::text) FROM pg_namespace AS n
@@ -1791,6 +1805,126 @@ BEGIN
     END IF;
   END LOOP;
 END $$;
+-- The rules about what else a transaction has done. A call notes what its commit must check in a
+-- setting that is local to the transaction, and that ROLLBACK TO restores. A session that sets one
+-- can at most have its own commit refused. The settings, after the prefix fence_internal:
+--
+--   statement  the start and the text of the statement that first locked or asserted a key
+--   resent     the facts for the refusal of the first entry that was sent again
+
+-- Whether the transaction has written a table that is neither Fence's nor temporary. With anywhere,
+-- a temporary table, an entry and a value count too. The transaction's ID would not tell, because
+-- calls that change nothing take one as well.
+CREATE OR REPLACE FUNCTION fence_internal.has_written(anywhere boolean DEFAULT false)
+RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN EXISTS (
+    SELECT FROM pg_locks AS l JOIN pg_class AS c ON c.oid = l.relation
+    WHERE l.pid = pg_backend_pid() AND l.mode = 'RowExclusiveLock' AND c.relkind IN ('r', 'p', 'f')
+      AND CASE c.relnamespace
+        WHEN 'pg_catalog'::regnamespace THEN false
+        WHEN 'fence_internal'::regnamespace THEN anywhere AND c.relname IN ('entry', 'value')
+        ELSE anywhere OR c.relpersistence <> 't' END);
+END $$;
+
+-- A lock or an assertion calls this before it writes. SQL cannot ask whether a transaction block is
+-- open, so only the commit can tell that no statement has followed. Returns true.
+CREATE OR REPLACE FUNCTION fence_internal.note_statement() RETURNS boolean LANGUAGE sql
+RETURN pg_current_xact_id_if_assigned() IS NOT NULL OR set_config('fence_internal.statement',
+  concat(statement_timestamp(), current_query()), true) IS NOT NULL;
+
+-- Whether the text is one SELECT that locks or asserts, and calls nothing that could use the key.
+CREATE OR REPLACE FUNCTION fence_internal.only_takes_keys(query text) RETURNS boolean LANGUAGE
+  plpgsql AS $$
+DECLARE
+  takers pg_catalog.name[] :=
+    '{fence_lock, try_fence_lock, fence_assert, fence_assert_many, fence_assert_keys}';
+  words pg_catalog.text COLLATE pg_catalog."C" := fence_internal.bare_sql(query);
+  called pg_catalog.name[];
+BEGIN
+  IF words !~* E'^[\\s(;]*(select|with|values)\\M[^;]*[\\s;]*$' THEN
+    RETURN false;
+  END IF;
+  called := ARRAY(SELECT unnest(ARRAY[m[1], lower(m[1])])
+    FROM regexp_matches(words, E'(\\w+)\\s*[(]', 'g') AS m);
+  RETURN called && takers AND NOT EXISTS (
+    SELECT FROM pg_proc AS p WHERE p.proname = ANY (called) AND p.proname <> ALL (takers)
+      AND (p.provolatile = 'v' OR p.oid >= 16384 AND p.pronamespace <> 'fence'::regnamespace));
+END $$;
+
+-- For an append that has stored nothing. Its transaction may be a repeat of the one that did.
+CREATE OR REPLACE FUNCTION fence_internal.note_resend(me fence_internal.claimant, resent_idx bigint)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM set_config('fence_internal.resent', jsonb_build_object('namespace', me.ns, 'key', me.key,
+      'asserted_epoch', me.epoch, 'stored_epoch', me.epoch,
+      'asserted_writer', fence_internal.fingerprint(me.writer),
+      'stored_writer', fence_internal.fingerprint(me.writer),
+      'already_stored', true, 'n', resent_idx)::text, true)
+  FROM fence_internal.entry AS e
+  WHERE (e.namespace, e.key, e.idx, e.epoch) = (me.ns, me.key, resent_idx, me.epoch)
+    AND coalesce(current_setting('fence_internal.resent', true), '') = ''
+    AND fence_internal.status_since(e.xmin, pg_current_xact_id()) IS DISTINCT FROM 'in progress';
+END $$;
+
+-- Whether check_transaction has anything to do. Every later statement moves statement_timestamp.
+CREATE OR REPLACE FUNCTION fence_internal.has_notes() RETURNS boolean STABLE LANGUAGE sql
+RETURN starts_with(current_setting('fence_internal.statement', true), statement_timestamp()::text)
+  OR current_setting('fence_internal.resent', true) <> '';
+
+-- Runs at commit, for the first assertion a, and removes the notes so that it runs only once.
+CREATE OR REPLACE FUNCTION fence_internal.check_transaction(a fence_internal.assertion)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  resent pg_catalog.jsonb := nullif(current_setting('fence_internal.resent', true), '');
+  query pg_catalog.text := substr(current_setting('fence_internal.statement', true),
+    length(statement_timestamp()::text) + 1);
+BEGIN
+  IF resent IS NOT NULL THEN
+    IF fence_internal.has_written() THEN
+      PERFORM fence_internal.refuse(ARRAY['ZF013',
+        'index_conflict: idx %6$s of %1$s was already stored, so this transaction would repeat its'
+        ' other writes',
+        'treat the transaction as done, or call fenced_append_many and skip the other writes if it'
+        ' returns 0'], resent->>'namespace', resent->>'key',
+        resent);
+    END IF;
+  -- No query runs at a driver's Sync. The texts are compared too, because a test's fake clock can
+  -- stand still.
+  ELSIF query = coalesce(current_query(), query) AND fence_internal.only_takes_keys(query)
+    AND NOT fence_internal.has_written(anywhere => true)
+  THEN
+    PERFORM fence_internal.refuse(CASE WHEN a.claimed THEN ARRAY['ZF012',
+      'configuration: cannot lock %1$s outside a transaction block, because the lock would end'
+      ' with this statement',
+      'run BEGIN before the lock, and COMMIT after the reads and writes that it protects'] ELSE
+      ARRAY['ZF012', 'configuration: assertions can only be made inside a transaction block',
+      'run BEGIN before the assertion, and COMMIT after the writes'] END,
+      a.namespace, a.key);
+  END IF;
+  PERFORM set_config('fence_internal.statement', '', true),
+    set_config('fence_internal.resent', '', true);
+END $$;
+
+-- For the release of a key that the caller does not own, whose record is r. If the transaction
+-- relies on that release to assert its writes, this raises the refusal.
+CREATE OR REPLACE FUNCTION fence_internal.check_late_release(me fence_internal.claimant,
+  r fence_internal.record)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  IF pg_current_xact_id_if_assigned() IS NULL
+    OR r.deleted_at IS NOT NULL AND (r.epoch, r.writer) = (me.epoch, me.writer)
+  THEN
+    RETURN;
+  END IF;
+  SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;  -- An append then has its assertion.
+  IF NOT EXISTS (
+      SELECT FROM fence_internal.assertion AS a WHERE a.xact = pg_current_xact_id() AND a.key <> '')
+    AND fence_internal.has_written()
+  THEN
+    PERFORM fence_internal.check_owner(me);
+  END IF;
+END $$;
 -- The fence. A write checks the record, but only to refuse a superseded owner early, and adds a row
 -- to the table assertion. That row's deferred trigger makes the deciding check under the key's
 -- shared lock, which the server holds until the commit is visible. A claim takes that lock
@@ -1869,20 +2003,25 @@ BEGIN
   WHERE (one.namespace, one.key) = (me.ns, me.key);
 END $$;
 
+-- The status of the transaction that a row's xmin or xmax names, or NULL if it is below oldest.
+CREATE OR REPLACE FUNCTION fence_internal.status_since(id xid, oldest xid8)
+RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+  later_by bigint := (id::text::bigint - oldest::text::bigint) & 4294967295;
+BEGIN
+  RETURN CASE WHEN id <> 0 AND later_by < 2147483648
+    THEN pg_xact_status((oldest::text::bigint + later_by)::text::xid8) END;
+EXCEPTION WHEN invalid_parameter_value THEN  -- no transaction has that id yet
+  RETURN NULL;
+END $$;
+
 -- Whether the transaction that last updated or locked a row has committed, and may have done so
 -- after the snapshot. A multixact's number, which this takes for a transaction id, at worst gives a
 -- wrong true.
-CREATE OR REPLACE FUNCTION fence_internal.committed_since_snapshot(id xid)
-RETURNS boolean LANGUAGE plpgsql AS $$
-DECLARE
-  oldest bigint := pg_snapshot_xmin(pg_current_snapshot());
-  later_by bigint := (id::text::bigint - oldest) & 4294967295;
-BEGIN
-  RETURN id <> 0 AND later_by < 2147483648
-    AND pg_xact_status((oldest + later_by)::text::xid8) = 'committed';
-EXCEPTION WHEN invalid_parameter_value THEN  -- no transaction has that id yet
-  RETURN false;
-END $$;
+CREATE OR REPLACE FUNCTION fence_internal.committed_since_snapshot(id xid) RETURNS boolean LANGUAGE
+  sql
+RETURN fence_internal.status_since(id, pg_snapshot_xmin(pg_current_snapshot()))
+  IS NOT DISTINCT FROM 'committed';
 
 -- Raises 40001 if the record has changed since the transaction's snapshot. The row lock that finds
 -- this out is rolled back, because it would block a successor. A read-only transaction cannot lock,
@@ -2064,7 +2203,9 @@ DECLARE
   added boolean;
 BEGIN
   -- In one expression, each transaction would also set up the two calls that it does not make.
-  IF NOT fence_internal.assert_at_once(namespace, key, epoch, writer, false) THEN
+  IF fence_internal.note_statement()
+    AND NOT fence_internal.assert_at_once(namespace, key, epoch, writer, false)
+  THEN
     added := fence_internal.add_assertion(
       fence_internal.admit_owner(namespace, key, epoch, writer), true);
   END IF;
@@ -2087,11 +2228,12 @@ DECLARE
 BEGIN
   PERFORM fence_internal.check_list(keys, 'keys', 10000000,
     ARRAY(SELECT fence_internal.string_fault(k.element, 1024)
-      FROM fence_internal.elements(keys) AS k),
+      FROM fence_internal.elements(keys) AS k WHERE fence_internal.fits(keys, 10000000)),
     ARRAY['ZF010', 'out_of_range: %7$s',
       'pass an array of integers or strings of 1 to 1024 bytes'], me.ns);
   me := fence_internal.identify(me.ns, NULL, epoch, writer);
-  admitted := fence_internal.admit(me, 'own') IS NULL;  -- costs less than PERFORM
+  -- An assignment costs less than PERFORM.
+  admitted := fence_internal.note_statement() AND fence_internal.admit(me, 'own') IS NULL;
   names := ARRAY(SELECT fence_internal.json_key(k.element) FROM fence_internal.elements(keys) AS k);
   IF pg_current_xact_id_if_assigned() IS NOT NULL THEN
     SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;
@@ -2209,19 +2351,22 @@ BEGIN
     AND (current_query() COLLATE "C" ILIKE ANY ('{%constraints%, %prepare%}')) IS NOT TRUE;
 END $$;
 
+-- The text without its comments and constants, and with only the first word of each quoted name.
+CREATE OR REPLACE FUNCTION fence_internal.bare_sql(query text) RETURNS text STABLE LANGUAGE sql
+RETURN regexp_replace(query COLLATE "C", concat_ws('|',
+  E'--[^\n\r]*', '/[*]([^*]|[*]+[^*/])*[*]+/',
+  '''[^'']*''', E'\\m[eE]''([^''\\\\]|\\\\.|'''')*''', E'"(\\w*)[^"]*"',
+  '[$][$]([$]{0,1}[^$])*[$][$]', E'[$]\\w+[$].*[$]\\w+[$]'), E' \\3 ', 'g');
+
 -- Whether the client's message ends its first transaction with PREPARE TRANSACTION. Only the text
--- tells that from a commit, so comments, constants and quoted names are removed from it first.
+-- tells that from a commit.
 -- [no search_path]
 CREATE OR REPLACE FUNCTION fence_internal.is_prepare() RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
   IF (current_query() COLLATE "C" ILIKE '%prepare%transaction%') IS NOT TRUE THEN
     RETURN false;
   END IF;
-  RETURN (regexp_match(
-    regexp_replace(current_query() COLLATE "C", concat_ws('|',
-      E'--[^\n\r]*', '/[*]([^*]|[*]+[^*/])*[*]+/',
-      '''[^'']*''', E'\\m[eE]''([^''\\\\]|\\\\.|'''')*''', '"[^"]*"',
-      '[$][$]([$]{0,1}[^$])*[$][$]', E'[$]\\w+[$].*[$]\\w+[$]'), ' ', 'g'),
+  RETURN (regexp_match(fence_internal.bare_sql(current_query()) COLLATE "C",
     -- A nested comment has left its end.
     E'(^|;|[*]/)\\s*(commit\\M|end\\M|prepare\\s+transaction\\s*(;|$))', 'i'))[2] ILIKE 'prepare%';
 END $$;
@@ -2336,6 +2481,9 @@ BEGIN
   IF NOT FOUND THEN
     PERFORM fence_internal.confirm(ROW(NEW.namespace, NEW.key, NEW.epoch, NEW.writer),
       NEW.released);
+  END IF;
+  IF fence_internal.has_notes() THEN
+    PERFORM fence_internal.check_transaction(NEW);
   END IF;
 
   IF NEW.trimmed >= 0 THEN
@@ -2638,7 +2786,8 @@ DECLARE
 BEGIN
   me := fence_internal.identify(me.ns, NULL, 0, writer);
   PERFORM fence_internal.check_list(claims, 'claims', 1000000,
-    ARRAY(SELECT fence_internal.claim_fault(c.element) FROM fence_internal.elements(claims) AS c),
+    ARRAY(SELECT fence_internal.claim_fault(c.element) FROM fence_internal.elements(claims) AS c
+      WHERE fence_internal.fits(claims, 1000000)),
     ARRAY['ZF010', 'out_of_range: %7$s',
       'pass a JSON array of objects with the members key and epoch'], me.ns);
   keys := ARRAY(
@@ -3167,6 +3316,9 @@ BEGIN
     PERFORM fence_internal.admit(me, 'own'), fence_internal.check_home(me.ns);
   END IF;
   LOOP
+    IF fence_internal.judge_owner(r, me) IS NOT NULL THEN
+      PERFORM fence_internal.check_late_release(me, r);
+    END IF;
     IF ((r.epoch, r.writer) = (me.epoch, me.writer) AND r.deleted_at IS NULL) IS NOT TRUE THEN
       PERFORM fence_internal.check_snapshot(me), fence_internal.commit_like_a_write();
       RETURN false;
@@ -4216,7 +4368,7 @@ BEGIN
         'begin the transaction with BEGIN ISOLATION LEVEL READ COMMITTED'], me.ns, me.key);
   END IF;
   IF pg_current_xact_id_if_assigned() IS NULL THEN
-    RETURN false;
+    RETURN NOT fence_internal.note_statement();
   END IF;
   SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;  -- An append then has its assertion.
   a := fence_internal.own_assertion(me);
@@ -4303,6 +4455,16 @@ BEGIN
   END IF;
 END $$;
 
+-- Whether another transaction has taken or released the key between these two reads of its record.
+-- A sweep does not count, because it removes only keys that are not in use.
+CREATE OR REPLACE FUNCTION fence_internal.changed_hands(me fence_internal.claimant,
+  earlier fence_internal.record, later fence_internal.record)
+RETURNS boolean LANGUAGE sql
+RETURN later.key IS NOT NULL
+  AND (earlier.epoch, earlier.writer, earlier.deleted_at)
+    IS DISTINCT FROM (later.epoch, later.writer, later.deleted_at)
+  AND (fence_internal.own_assertion(me)).claimed IS NOT TRUE;
+
 -- lock_in_turn for a try. Unless it locks the key, it keeps no lock. Only the first call looks at
 -- the holder, because the wrapper calls again only after it has dealt with that session.
 --
@@ -4335,6 +4497,10 @@ BEGIN
   END IF;
   BEGIN
     turn := fence_internal.lock_in_turn(asked, r, NULL);
+    IF turn.locked AND fence_internal.changed_hands(me, r, turn.r) THEN
+      turn.locked := false;
+      turn.skipped := true;
+    END IF;
     IF NOT turn.locked THEN
       RAISE SQLSTATE 'ZF016';  -- only a rollback releases the ticket
     END IF;
@@ -4343,29 +4509,42 @@ BEGIN
 END $$;
 
 -- The result is that of fence_lock if this call has taken the key, and otherwise true or false.
+--
+-- A statement that has chosen a row by its snapshot must not get the key of that row if another
+-- holder has come and gone since. This function is STABLE only so that its own query has that
+-- snapshot. What it calls is VOLATILE, and reads the latest record.
 -- [PUBLIC may execute] It checks what its released function does.
 CREATE OR REPLACE FUNCTION fence_internal.try_for_transaction(invoker fence_internal.invoker,
   namespace text,
   key text, lease_ms bigint, began timestamptz, due_ms bigint)
-RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
+RETURNS fence_internal.outcome STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := ROW(namespace, key, 0::bigint, NULL::bytea);
   r fence_internal.record := fence_internal.read_record(me);
+  seen fence_internal.record;
 BEGIN
   PERFORM fence_internal.require_call(invoker, 'fence.try_fence_lock(text, text, bigint)');
   IF fence_internal.check_lock(me, r, lease_ms, 0) THEN
     PERFORM fence_internal.admit(me, 'own');
     RETURN ROW(jsonb 'true', NULL::fence_internal.eviction[]);
   END IF;
+  SELECT * INTO seen FROM fence_internal.record AS one
+  WHERE (one.namespace, one.key) = (me.ns, me.key);
+  IF fence_internal.changed_hands(me, seen, r) THEN
+    PERFORM fence_internal.admit(me, 'own');
+    RETURN ROW(jsonb 'false', NULL::fence_internal.eviction[]);
+  END IF;
   RETURN fence_internal.serve_request(
     ROW(me, true, true, 0::bigint, 0::bigint, began, clock_timestamp()), r, due_ms, lease_ms);
 END $$;
 
-CREATE OR REPLACE FUNCTION fence.try_fence_lock(namespace text, key text,
-  lease_ms bigint DEFAULT 30000)
-RETURNS boolean LANGUAGE plpgsql AS $$
+-- It is STABLE to pass the statement's snapshot on. The argument began is VOLATILE, so the planner
+-- never evaluates the call early or only once.
+-- [PUBLIC may execute]
+CREATE OR REPLACE FUNCTION fence_internal.try_as_caller(namespace text, key text, lease_ms bigint,
+  began timestamptz)
+RETURNS boolean STABLE LANGUAGE plpgsql AS $$
 DECLARE
-  began pg_catalog.timestamptz := clock_timestamp();
   due_ms bigint;
   done fence_internal.outcome;
   round pg_catalog.record;
@@ -4389,6 +4568,13 @@ BEGIN
     RAISE;
   END;
 END $$;
+
+-- Unless the planner inlines this function, it takes a new snapshot. So it uses each argument once,
+-- and never has a SET clause; see fence_pin_search_path.
+CREATE OR REPLACE FUNCTION fence.try_fence_lock(namespace text, key text,
+  lease_ms bigint DEFAULT 30000)
+RETURNS boolean LANGUAGE sql
+RETURN fence_internal.try_as_caller(namespace, key, lease_ms, clock_timestamp());
 -- fence_campaign, which waits in line between its calls, and fence_depose.
 
 -- take_over with the result of a campaign.
@@ -5051,7 +5237,10 @@ CREATE OR REPLACE FUNCTION fence_internal.append_one(me fence_internal.claimant,
   payload bytea) RETURNS void SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM fence_internal.check_append(me, idx, octet_length(payload)),
-    fence_internal.admit(me, 'write'), fence_internal.append(me, ARRAY[idx], ARRAY[payload], NULL);
+    fence_internal.admit(me, 'write');
+  IF fence_internal.append(me, ARRAY[idx], ARRAY[payload], NULL) = 0 THEN
+    PERFORM fence_internal.note_resend(me, idx);
+  END IF;
 END $$;
 
 -- The usual case is one statement on one record, since each further one costs about as much as the
@@ -5387,7 +5576,7 @@ BEGIN
   WHERE (e.namespace, e.key) = (me.ns, me.key) AND e.epoch > log.buried
     AND e.idx > greatest(log.trimmed, from_idx - 1)
     AND e.idx <= coalesce(to_idx, 9223372036854775807)
-  ORDER BY e.idx LIMIT coalesce(max, 1000);
+  ORDER BY e.idx LIMIT max;
   IF NOT FOUND AND fence_internal.has_repack()
     AND fence_internal.missed_new_file('fence_internal.record', 'fence_internal.entry')
   THEN
@@ -5406,7 +5595,7 @@ BEGIN
 END $$;
 
 CREATE OR REPLACE FUNCTION fence.oplog_read(namespace text, key text, from_idx bigint DEFAULT 0,
-  to_idx bigint DEFAULT NULL, max bigint DEFAULT 1000)
+  to_idx bigint DEFAULT NULL, max bigint DEFAULT NULL)
 RETURNS TABLE(idx bigint, epoch bigint, payload bytea) STABLE LANGUAGE sql
 BEGIN ATOMIC
   SELECT * FROM fence_internal.read_log(current_user, namespace, key, from_idx, to_idx, max);
@@ -5441,7 +5630,7 @@ BEGIN
   WHERE r.namespace = ns
     AND r.key BETWEEN greatest(first, passed) AND first || repeat(chr(1114111), 256)
     AND r.key <> passed AND r.deleted_at IS NULL
-  ORDER BY r.key LIMIT coalesce(max, 1000);
+  ORDER BY r.key LIMIT max;
   IF NOT FOUND AND fence_internal.has_repack()
     AND fence_internal.missed_new_file('fence_internal.record')
   THEN
@@ -5459,7 +5648,7 @@ END $$;
 
 CREATE OR REPLACE FUNCTION fence.oplog_keys(namespace text, prefix text DEFAULT '',
   after text DEFAULT NULL,
-  max bigint DEFAULT 1000)
+  max bigint DEFAULT NULL)
 RETURNS TABLE(key text) STABLE LANGUAGE sql
 BEGIN ATOMIC
   SELECT * FROM fence_internal.read_keys(current_user, namespace, prefix, after, max);
@@ -5920,6 +6109,17 @@ BEGIN
     FROM pg_class AS c WHERE c.oid = target) AND NOT fence_internal.is_restricted();
 END $$;
 
+-- A row's key for a refusal, or NULL if the session's role could not have read it. That role counts
+-- because a cascade runs as the table's owner.
+CREATE OR REPLACE FUNCTION fence_internal.shown_key(target regclass, ns text, key text)
+RETURNS text LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN CASE WHEN fence_internal.is_reader(fence_internal.caller(), ns)
+    OR has_table_privilege(fence_internal.caller(), target, 'SELECT')
+      AND NOT EXISTS (SELECT FROM pg_class AS c WHERE c.oid = target AND c.relrowsecurity)
+    THEN key END;
+END $$;
+
 -- Returns false or raises. It reads no record, because the commit checks every assertion.
 -- If inserts is NULL, it only looks once, and returns true if it has found no assertion.
 -- [PUBLIC may execute] It reads only this transaction's assertions.
@@ -5963,8 +6163,9 @@ BEGIN
         ' %1$s',
         'call fence_assert(namespace, key, epoch, writer) or fence_lock(namespace, key) earlier in'
         ' the same transaction, after BEGIN%8$s'] END,
-      ns, fence_internal.checked(row_key, 1024, ARRAY['ZF010', 'out_of_range: key of the row %7$s',
-        'give every row of a protected table a key of 1 to 1024 bytes'], ns),
+      ns, fence_internal.shown_key(relation, ns,
+        fence_internal.checked(row_key, 1024, ARRAY['ZF010', 'out_of_range: key of the row %7$s',
+          'give every row of a protected table a key of 1 to 1024 bytes'], ns)),
       jsonb_build_object('f',
         (SELECT c.relname FROM pg_class AS c WHERE c.oid = relation LIMIT 1)));
   END IF;
@@ -6136,7 +6337,7 @@ DECLARE
   names pg_catalog.text[] := ARRAY(
     SELECT DISTINCT ON (k.place) coalesce(a.attname::text, k.name)
     FROM (SELECT e.element #>> '{}' COLLATE "C", e.place FROM fence_internal.elements(list) AS e
-      WHERE e.place <= most) AS k(name, place)
+      WHERE fence_internal.fits(list, most)) AS k(name, place)
     CROSS JOIN btrim(k.name, E' \t\n\r\f') AS t(name)
     CROSS JOIN LATERAL (VALUES
       (1, k.name), (2, lower(t.name)),
@@ -6149,7 +6350,7 @@ BEGIN
   PERFORM fence_internal.check_list(list, argument, most,
     ARRAY(SELECT coalesce(fence_internal.string_fault(k.element, longest),
         CASE WHEN array_position(names, names[k.place]) < k.place THEN 'is a duplicate' END)
-      FROM fence_internal.elements(list) AS k),
+      FROM fence_internal.elements(list) AS k WHERE fence_internal.fits(list, most)),
     reason, ns);
   RETURN names;
 END $$;
@@ -6450,7 +6651,7 @@ BEGIN
           ELSE ARRAY['ZF005',
             'not_asserted: table "%7$s" was written by a transaction that has not asserted %1$s',
             'call fence_assert before the write, which mode refuse would not allow%8$s'] END,
-        p.namespace, key,
+        p.namespace, fence_internal.shown_key(target, p.namespace, key),
         jsonb_build_object('f', (SELECT c.relname FROM pg_class AS c WHERE c.oid = target LIMIT 1),
           'warning',
             format(' (role %s, application %s)', to_json(fence_internal.caller()),
@@ -7459,7 +7660,8 @@ END $$;
 -- administrators.
 --
 --   access      which grant includes it: 'read' (readers and writers) or 'write' (writers)
---   overloaded  it also takes integers and UUIDs as its key and writer (overloads.sql)
+--   overloaded  it also takes integers and UUIDs as its key, writer, executor and shard
+--               (overloads.sql)
 --   routed      Citus runs it on the node of its key (distribution.sql)
 CREATE OR REPLACE FUNCTION fence_internal.traits()
 RETURNS TABLE(name name, access text, overloaded boolean, routed boolean)
@@ -7511,17 +7713,17 @@ BEGIN ATOMIC
     ('fence_assert',               'write', true,  false),
     ('fence_assert_many',          'write', true,  false),
     ('fence_assert_keys',          'write', true,  false),
-    ('fence_assert_shard',         'write', false, false),
+    ('fence_assert_shard',         'write', true,  false),
     ('fence_key',                  'read',  false, false),
     ('fence_protected',            'read',  false, false),
     ('fence_protected_settings',   'read',  false, false),
     -- Shards
-    ('executor_register',          'write', false, false),
-    ('executor_renew',             'write', false, false),
-    ('executor_deregister',        'write', false, false),
-    ('shard_release',              'write', false, false),
+    ('executor_register',          'write', true,  false),
+    ('executor_renew',             'write', true,  false),
+    ('executor_deregister',        'write', true,  false),
+    ('shard_release',              'write', true,  false),
     ('shard_rebalance',            'write', false, false),
-    ('shard_of',                   'read',  false, false),
+    ('shard_of',                   'read',  true,  false),
     ('fence_shard',                'read',  true,  false),
     ('shard_assignments',          'read',  false, false),
     ('executors',                  'read',  false, false),
@@ -7535,7 +7737,7 @@ BEGIN ATOMIC
     ('delegation_assert',          'write', true,  false),
     ('delegation_accept',          'write', true,  false),
     ('delegation_pending',         'write', true,  false),
-    ('home_of',                    'read',  false, false),
+    ('home_of',                    'read',  true,  false),
     ('membership_current',         'read',  false, false),
     ('delegations',                'read',  false, false),
     ('delegation_waiters',         'read',  false, false),
@@ -7547,7 +7749,7 @@ BEGIN ATOMIC
     ('fence_namespaces',           'read',  false, false),
     ('fence_refusals',             'read',  false, false),
     ('fence_stat',                 'read',  false, false),
-    -- Internal functions behind views
+    -- Internal functions that views call, or that dumps grant
     ('may_read',                   'read',  false, false),
     ('assignments',                'read',  false, false),
     ('entries',                    'read',  false, false),
@@ -7811,6 +8013,7 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.require(boolean, text[], text, text, bigint)',
     'fence_internal.name_fault(text, integer)',
     'fence_internal.checked(text, integer, text[], text, text)',
+    'fence_internal.fits(jsonb, integer)',
     'fence_internal.check_list(jsonb, text, integer, text[], text[], text)',
     'fence_internal.elements(jsonb)',
     'fence_internal.string_fault(jsonb, integer)',
@@ -7831,6 +8034,7 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
       ' timestamptz, bigint)',
     'fence_internal.try_for_transaction(fence_internal.invoker, text, text, bigint, timestamptz,'
       ' bigint)',
+    'fence_internal.try_as_caller(text, text, bigint, timestamptz)',
     'fence_internal.passes(regclass, text, boolean, boolean)',
     'fence_internal.owned_columns(regclass)',
     'fence_internal.check_update(regclass, text, text[], text[], record, record)',
@@ -7964,6 +8168,8 @@ BEGIN
         OR p.pronamespace = 'fence'::regnamespace
           AND p.proname IN (SELECT t.name FROM fence_internal.traits() AS t))
       AND (p.prosqlbody IS NOT NULL OR p.oid = ANY (marked))
+      -- A pinned try_fence_lock would not be inlined, and so lose its caller's snapshot.
+      AND p.proname <> 'try_fence_lock'
       AND pinned <> EXISTS (SELECT FROM unnest(p.proconfig) AS c WHERE c LIKE 'search_path=%'));
   FOREACH one IN ARRAY changed LOOP
     EXECUTE format('ALTER FUNCTION %s %s', one,
@@ -7983,8 +8189,9 @@ EXCEPTION WHEN OTHERS THEN  -- see keep_lock
   RAISE;
 END $$;
 COMMENT ON FUNCTION fence.fence_pin_search_path(boolean) IS
-'Sets a search_path on every function of Fence, for linters, or with false undoes that.'
-' Results stay the same, but calls are slower. For the installer. Raises ZF010 for NULL.';
+'Sets a search_path on every function of Fence except try_fence_lock, for linters, or with false'
+' undoes that. Results stay the same, but calls are slower. For the installer.'
+' Raises ZF010 for NULL.';
 -- fence_doctor, and the checks that differ from the extension's. A finder returns kind, object,
 -- detail and repair.
 
@@ -9382,6 +9589,9 @@ RETURN pg_has_role(role, victim, 'USAGE')
   OR pg_has_role(role, 'pg_signal_backend', 'USAGE')
     AND pg_has_role(role, 'pg_read_all_stats', 'USAGE');
 
+-- The repair grants pg_monitor, which includes pg_read_all_stats, because some providers' admin
+-- roles can grant only that.
+--
 -- A role can evict its own sessions, so only another writer of a namespace may be unable to. From
 -- PostgreSQL 16, a role's creator is a member that can neither use nor set it.
 CREATE OR REPLACE FUNCTION fence_internal.eviction_faults()
@@ -9392,7 +9602,7 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
       JOIN fence_internal.access AS a ON a.may_write
       WHERE pg_has_role(w.oid, a.role, CASE WHEN is_16 THEN 'USAGE, SET' ELSE 'MEMBER' END))
   SELECT 'cannot_evict', format('role %I', w.name), NULL,
-    format('GRANT pg_signal_backend, pg_read_all_stats TO %I' || CASE WHEN r.rolinherit THEN ''
+    format('GRANT pg_signal_backend, pg_monitor TO %I' || CASE WHEN r.rolinherit THEN ''
       WHEN is_16 THEN ' WITH INHERIT TRUE' ELSE '; ALTER ROLE %1$I INHERIT' END, r.rolname)
   FROM writes AS w, server JOIN pg_roles AS r ON r.oid = fence_internal.fence_owner()
   WHERE NOT fence_internal.may_evict(r.oid, w.oid)
@@ -9669,13 +9879,14 @@ COMMENT ON FUNCTION fence.fence_lock(text, text, bigint, bigint) IS
 'Takes and asserts a key until the transaction ends, waiting up to wait_ms (0 to 86400000) for it,'
   ' and returns {"epoch", "writer", "last", "remaining_ms"}. A waiter evicts the transaction only'
   ' after lease_ms (100 to 86400000), and only if it is idle. Raises ZF016 if the key is still'
-  ' taken, and ZF012 where fence_acquire does, above READ COMMITTED, or if the transaction has'
-  ' asserted the key without taking it.';
+  ' taken, and ZF012 where fence_acquire does, in a lone SELECT outside a transaction block, above'
+  ' READ COMMITTED, or if the transaction has asserted the key without taking it.';
 COMMENT ON FUNCTION fence.try_fence_lock(text, text, bigint) IS
 'Takes and asserts a key like fence_lock and returns true, or returns false at once if another'
-  ' transaction has the key, a lease runs, or a caller waits for it. It evicts a holder that is'
-  ' past its lease_ms (100 to 86400000) and idle. If this transaction has already taken the key,'
-  ' it returns true and changes nothing. Raises the errors of fence_lock, except ZF016.';
+  ' transaction has the key, a lease runs, a caller waits for it, or the key has changed hands'
+  ' since the calling statement''s snapshot. It evicts a holder that is past its lease_ms (100 to'
+  ' 86400000) and idle. If this transaction has already taken the key, it returns true and changes'
+  ' nothing. Raises the errors of fence_lock, except ZF016.';
 COMMENT ON FUNCTION fence.fence_renew(text, text, bigint, text, bigint) IS
 'Extends the owner''s lease to at least lease_ms (0, or 100 to 86400000) from the commit, and'
   ' returns {"remaining_ms"}. Raises one of ZF001 to ZF004 if the epoch and writer do not own the'
@@ -9688,8 +9899,9 @@ COMMENT ON FUNCTION fence.fence_renew_many(jsonb, bigint) IS
   ' element.';
 COMMENT ON FUNCTION fence.fence_release(text, text, bigint, text) IS
 'Releases the key when the transaction commits, and wakes the first waiter. Entries and values'
-  ' remain, and later writes under this epoch are refused. Returns false if the caller is not the'
-  ' owner.';
+  ' remain, and later writes under this epoch are refused. Only a release that returns true'
+  ' asserts the key. If the caller is not the owner, it returns false, or raises one of ZF001 to'
+  ' ZF004 if the transaction has written rows but asserted no key.';
 COMMENT ON FUNCTION fence.fence_depose(text, text, bigint) IS
 'Ends the ownership of a key, and returns whether it had an owner. It locks the key, and lets the'
   ' transaction write the key''s protected rows. If epoch is given and is not the key''s, it does'
@@ -9734,9 +9946,10 @@ COMMENT ON FUNCTION fence.oplog_metadata_upsert_many(text, jsonb, text) IS
   ' "last"}] in the same order. Locks and errors are those of oplog_metadata_upsert.';
 COMMENT ON FUNCTION fence.fenced_append(text, text, bigint, text, bigint, bytea) IS
 'Stores one log entry at idx (0 to 2^63-1) and returns idx; a retry with the same idx, payload and'
-  ' epoch succeeds. The epoch and writer must own the key, both at the call and at commit,'
-  ' whatever the snapshot. Raises ZF001 for a stale epoch, ZF002 for another writer, ZF003 if the'
-  ' key has no owner, ZF004 for an epoch that was not claimed, and ZF013 if the idx is taken.';
+  ' epoch succeeds, but its commit raises ZF013 if the transaction has also written rows of your'
+  ' tables. The epoch and writer must own the key, both at the call and at commit, whatever the'
+  ' snapshot. Raises ZF001 for a stale epoch, ZF002 for another writer, ZF003 if the key has no'
+  ' owner, ZF004 for an epoch that was not claimed, and ZF013 if the idx is taken.';
 COMMENT ON FUNCTION fence.fenced_append_text(text, text, bigint, text, bigint, text) IS
 'Appends like fenced_append, storing the UTF-8 bytes of a text. Use it for strings, because'
   ' fenced_append reads their backslashes as bytea escapes.';
@@ -9847,10 +10060,11 @@ COMMENT ON VIEW fence.executors IS
   ' address. remaining_ms is 0 for an expired lease that has not been cleaned up, and NULL if the'
   ' lease was stored under another boot.';
 
--- Drivers send integers and UUIDs with their types, and PostgreSQL casts neither to text. Each
--- function that traits.sql marks gets an overload for every other type of its key and writer. The
--- planner inlines it. An untyped argument still resolves to text, which is the preferred string
--- type. An upgrade runs this again, and creates only the missing overloads.
+-- Drivers send integers and UUIDs with their types, and PostgreSQL casts neither to text, nor a
+-- bigint to an integer. Each function that traits.sql marks gets an overload for every other type
+-- of its key, writer, executor and shard. The planner inlines it. An untyped argument still
+-- resolves to text, which is the preferred string type. An upgrade runs this again, and creates
+-- only the overloads that are missing or whose defaults have changed.
 DO $$
 DECLARE
   one pg_catalog.record;
@@ -9865,23 +10079,24 @@ BEGIN
         FROM unnest(p.proargtypes::oid[]) WITH ORDINALITY AS t(type, place)) AS call
     FROM fence_internal.traits() AS f
     JOIN pg_proc AS p ON p.proname = f.name,
-      LATERAL (SELECT DISTINCT regexp_replace(
-          regexp_replace(regexp_replace(pg_get_function_arguments(p.oid), E'\\m(key|keys) text\\M',
-          E'\\1 ' || k.type),
+      LATERAL (SELECT DISTINCT regexp_replace(regexp_replace(regexp_replace(
+          regexp_replace(pg_get_function_arguments(p.oid), k.pattern, k.replacement),
           E'\\m(writer|holder) text\\M', E'\\1 ' || w.type),
-          -- No array type is preferred, so an untyped array would be ambiguous. The namespace
-          -- decides.
-          '^namespace text(, keys (bigint|uuid))',
-          E'namespace character varying\\1')
-        FROM unnest('{text,bigint,uuid}'::text[]) AS k(type),
+          -- Neither an array type nor an integer type is preferred, so an untyped argument would be
+          -- ambiguous. The first argument decides.
+          '^namespace text(, keys (bigint|uuid))', E'namespace character varying\\1'),
+          '^space text(, shard bigint)', E'space character varying\\1')
+        FROM (VALUES ('^', ''),
+            (E'\\m(key|keys) text\\M|\\m(shard) integer\\M', E'\\1\\2 bigint'),
+            (E'\\m(key|keys|executor) text\\M', E'\\1 uuid')) AS k(pattern, replacement),
           unnest('{text,uuid}'::text[]) AS w(type)) AS a(arguments)
     WHERE f.overloaded AND p.pronamespace = 'fence'::regnamespace
       AND a.arguments NOT IN (
         SELECT pg_get_function_arguments(made.oid) FROM pg_proc AS made
         WHERE (made.proname, made.pronamespace) = (p.proname, p.pronamespace))
   LOOP
-    EXECUTE format('CREATE FUNCTION fence.%I(%s) RETURNS %s %s LANGUAGE sql BEGIN ATOMIC SELECT %s'
-        ' fence.%1$I(%6$s); END',
+    EXECUTE format('CREATE OR REPLACE FUNCTION fence.%I(%s) RETURNS %s %s LANGUAGE sql'
+        ' BEGIN ATOMIC SELECT %s fence.%1$I(%6$s); END',
       one.proname, one.arguments, one.result,
       CASE one.provolatile WHEN 'i' THEN 'IMMUTABLE PARALLEL SAFE' WHEN 's' THEN 'STABLE' END,
       CASE WHEN one.proretset THEN '* FROM' END, one.call);
@@ -9977,6 +10192,11 @@ EXECUTE coalesce((
   '');
 IF installed IS NOT NULL AND old_version < '{0,10,0}' THEN
   DROP VIEW fence_internal.config, fence_internal.running_lease;
+  -- fence_pin_search_path has pinned these overloads, which must now be inlined.
+  EXECUTE (
+    SELECT string_agg(format('ALTER FUNCTION %s RESET search_path', p.oid::regprocedure), ';')
+    FROM pg_proc AS p
+    WHERE (p.pronamespace, p.proname) = ('fence'::regnamespace, 'try_fence_lock'));
 END IF;
 
 -- What earlier releases lack, and the definitions do not create. This runs with the new functions.
