@@ -34,7 +34,7 @@ class SqliteSide:
 
     def ask(self, step, inside, sql):
         """Inside a transaction a call stands between savepoints, as PostgreSQL needs it."""
-        if step[0] == "BEGIN":  # or a write since Fence's last call could count as the transaction's
+        if step[0] == "BEGIN":  # A write since Fence's last call could count as the transaction's.
             self.ask_sql(said.sql_of(["fence_resign", "other", "other", "w1"], self.name))
         if not inside or step[0] in said.TRANSACTION:
             answer = self.ask_sql(sql)
