@@ -45,7 +45,7 @@ def search(folder, spin_flags, compiler_flags, model=TEXT):
     (folder / "fence.pml").write_text(model)
     shutil.copy(Path(__file__).with_name("state.pml"), folder)
     for command in (["spin", *spin_flags, "-a", "fence.pml"],
-                    ["gcc", *compiler_flags, "-DSAFETY", "-DMEMLIM=1536", "-o", "pan", "pan.c"],
+                    ["gcc", *compiler_flags, "-DSAFETY", "-DMEMLIM=2048", "-o", "pan", "pan.c"],
                     ["./pan", "-w22"]):
         done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
         assert done.returncode == 0, done.stdout + done.stderr
@@ -63,8 +63,8 @@ def names(kind):
     "-DALL_CALLS=false", "-DEPOCHS=1", "-DPROMOTIONS=0 -DEPOCHS=3",
     pytest.param("", id="whole")])
 def test_every_property_holds_in_every_state(tmp_path, bounds):
-    """The states of the whole model fit only if they are compressed, which loses nothing."""
-    report = search(tmp_path, bounds.split(), ["-O1", "-DCOLLAPSE"])
+    """The whole model has three times as many states as its first part."""
+    report = search(tmp_path, bounds.split(), ["-O1"])
     print(report)
     assert "Full statespace search" in report and ", errors: 0\n" in report
     # The verifier reports no errors also when it has run out of depth or memory.
