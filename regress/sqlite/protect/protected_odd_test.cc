@@ -189,7 +189,8 @@ TEST(ProtectedMemory, when_it_runs_out_settings_and_resets_apply_whole_or_not_at
       SCOPED_TRACE(std::string(call) + " after " + std::to_string(allocations));
       std::filesystem::copy_file(original, path, std::filesystem::copy_options::overwrite_existing);
       Database db(path, Setup::loaded);
-      ASSERT_OK(db, "PRAGMA synchronous = OFF");
+      // A lower level is restored after the commit, when a lack of memory can still fail the call.
+      ASSERT_OK(db, "PRAGMA synchronous = EXTRA");
       // While an index is dropped no reader can be open, so the rollback needs some memory.
       const bool drops_index = std::string(call).find("columns") != std::string::npos;
       memory.fail_after(allocations, allocations % 2 == 1 && !drops_index);
