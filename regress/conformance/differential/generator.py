@@ -82,7 +82,7 @@ class Generator(LeaseCalls, LogCalls, TableCalls):
         if now.written and not now.asserted and self.chance(0.4):
             yield "fence_release"
         if now.resent and self.chance(0.4):
-            yield "COMMIT" if now.written else "row_insert"
+            yield "COMMIT" if now.written else self.pick("COMMIT", "row_insert")
 
     def chance(self, share):
         return self.random.random() < share
