@@ -41,6 +41,10 @@ class Call(NamedTuple):
     sqlite: dict = {}  # the fields that differ there, beyond what sqlite_calls.py translates
     only: Implementation = PG | SQLITE
 
+    def beside_work(self):
+        """PostgreSQL refuses a SELECT that only takes a key, but not one that may also use it."""
+        return self._replace(sql=f"used({self.sql}::text)")
+
     @property
     def is_write(self):
         return self.sql.startswith(("INSERT", "UPDATE"))
@@ -48,10 +52,6 @@ class Call(NamedTuple):
     @property
     def is_resend(self):
         return self.sql.startswith("fenced_append(") and "$1" not in self.sql
-
-    def beside_work(self):
-        """PostgreSQL refuses a SELECT that only takes a key, but not one that may also use it."""
-        return self._replace(sql=f"used({self.sql}::text)")
 
 
 SCHEMA = """
