@@ -18,6 +18,8 @@ SCRIPTS = sorted((TOP / "sql/pg").rglob("*.sql"), key=lambda path: path.name)
 def test_script_gives_way_to_nothing(script):
     """P48. What stands there already may be somebody else's."""
     text = re.sub(r"--.*", "", Path(script).read_text(encoding="utf-8"))
+    # An upgrade replaces overloads, which the server allows only for members of the extension.
+    text = text.replace("OR REPLACE FUNCTION fence.%I(", "")
     assert not re.search(r"OR\s+REPLACE|IF\s+NOT\s+EXISTS|\bCASCADE\b(?!')", text, re.I)  # not a printed repair
 
 
