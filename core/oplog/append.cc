@@ -25,8 +25,8 @@ const Reason not_the_last = {Code::index_conflict,
 const Reason resent_beside_writes = {
     Code::index_conflict,
     "idx %n of %k was already stored, so this transaction would repeat its other writes",
-    "treat the transaction as done, or call fenced_append_many and skip the other writes if it "
-    "returns 0"};
+    "treat an exact retry as done; otherwise call fenced_append_many, and skip the other writes if "
+    "it returns 0"};
 }  // namespace reasons
 
 int64_t trimmed_after(int64_t through, const LogEnd& end) noexcept {
