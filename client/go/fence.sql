@@ -1885,8 +1885,8 @@ BEGIN
       PERFORM fence_internal.refuse(ARRAY['ZF013',
         'index_conflict: idx %6$s of %1$s was already stored, so this transaction would repeat its'
         ' other writes',
-        'treat the transaction as done, or call fenced_append_many and skip the other writes if it'
-        ' returns 0'], resent->>'namespace', resent->>'key',
+        'treat an exact retry as done; otherwise call fenced_append_many, and skip the other'
+        ' writes if it returns 0'], resent->>'namespace', resent->>'key',
         resent);
     END IF;
   -- No query runs at a driver's Sync. The texts are compared too, because a test's fake clock can
