@@ -12,9 +12,11 @@ BUILD := build
 WITHOUT :=
 FAILPOINTS :=
 
-# With apt, the system's own Python, for which scripts/deps installs packages. Another one on PATH
-# may lack sqlite3's extension loading, and so does Apple's.
-PYTHON := $(if $(shell command -v apt-get),/usr/bin/python3,python3)
+# The environment that `scripts/deps python` makes.
+PYTHON := $(CURDIR)/build/python/bin/python3
+# The demos use no client, so they need only what apt installs. Another Python on PATH may lack
+# sqlite3's extension loading, and so does Apple's.
+DEMO_PYTHON := $(if $(shell command -v apt-get),/usr/bin/python3,python3)
 JOBS := $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
 QUIETLY = $(MAKE) --no-print-directory -s -j$(JOBS)
 comma := ,
@@ -61,7 +63,8 @@ CXXFLAGS ?= -O2 -g1
 DEFINES := -DFENCE_VERSION='"$(VERSION)"' \
   $(if $(WITHOUT),-DFENCE_WITHOUT=Layer::$(subst $(comma),$(comma)Layer::,$(WITHOUT))) \
   $(if $(FAILPOINTS),-DFENCE_FAILPOINTS)
-COMMON = -std=c++17 $(CXXFLAGS) -fPIC -fstack-protector-strong -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2 \
+STANDARD := -std=c++23
+COMMON = $(STANDARD) $(CXXFLAGS) -fPIC -fstack-protector-strong -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2 \
   -ffile-prefix-map=$(CURDIR)=. $(WARNINGS) $(DEFINES) -I. -I$(BUILD)/obj -MMD -MP
 # What is loaded into somebody else's process uses no part of the C++ run time:
 # no exceptions to cross a C boundary, nothing to clash with the host's own copy.
@@ -101,7 +104,7 @@ $(BUILD)/obj/static/%.o: %.cc Makefile | $(SQL)
 # Reading these standard headers is over a third of the time that a file takes, so it is done once.
 # A test build that compiles only a file or two leaves PRECOMPILED_STANDARD empty.
 COMMON_HEADERS := algorithm cstdint cstring new string_view
-PRECOMPILED_STANDARD := $(if $(filter g++ clang++,$(CXX)),$(BUILD)/obj/standard.h)
+PRECOMPILED_STANDARD := $(if $(filter g++ clang++%,$(CXX)),$(BUILD)/obj/standard.h)
 $(CORE_OBJ) $(EXT_OBJ) $(STATIC_OBJ): | $(PRECOMPILED_STANDARD:%=%.gch)
 $(BUILD)/obj/standard.h.gch: Makefile
 	@mkdir -p $(@D)
@@ -110,7 +113,9 @@ $(BUILD)/obj/standard.h.gch: Makefile
 
 # GoogleTest takes three times as long to compile with optimization, and twice as long with g++.
 # Debian's valgrind cannot read the DWARF 5 that clang writes.
-TEST_CXX := clang++
+CLANG := clang-22
+CLANGXX := clang++-22
+TEST_CXX := $(CLANGXX)
 TEST_FLAGS = $(COMMON) -O0 -gdwarf-4 -g1 -U_FORTIFY_SOURCE -fno-stack-protector -Wno-conversion $(EXTRA_CXXFLAGS) \
   -DSQLITE_ENABLE_SESSION -DSQLITE_ENABLE_PREUPDATE_HOOK
 PRECOMPILED := $(BUILD)/obj/test/regress/support/precompiled.h
@@ -177,7 +182,7 @@ sqlite-shell:  ## open FILE=build/fence.db in the sqlite3 shell with Fence loade
 demo:  ## show a paused owner's write being refused, on SQLite
 	@scripts/deps demo
 	@$(QUIETLY) $(LOADABLE)
-	@$(PYTHON) examples/demo/paused_writer.py
+	@$(DEMO_PYTHON) examples/demo/paused_writer.py
 
 # ---- PostgreSQL ------------------------------------------------------------
 
@@ -244,7 +249,7 @@ $(BUILD)/fence.sql: $(SQL_SOURCES)
 	scripts/expand-sql sql/portable/install.sql > $@
 
 demo-pg: pg-built  ## show a paused owner's COMMIT being refused, on PostgreSQL
-	@scripts/pg run $(PYTHON) examples/demo/paused_transaction.py
+	@scripts/pg run $(DEMO_PYTHON) examples/demo/paused_transaction.py
 
 include client/client.mk
 include packaging/packages.mk

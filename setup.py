@@ -5,8 +5,8 @@ import subprocess
 import sys
 import sysconfig
 
-from setuptools import setup  # type: ignore[import]
-from setuptools.command.build_py import build_py  # type: ignore[import]
+from setuptools import setup  # type: ignore[import-untyped]
+from setuptools.command.build_py import build_py  # type: ignore[import-untyped]
 
 
 class BuildWithExtension(build_py):  # type: ignore[misc]

@@ -3,7 +3,8 @@
 # mypy: disable-error-code="import, misc"
 import json
 import os
-from typing import Any, Iterable, NamedTuple, Protocol
+from collections.abc import Iterable
+from typing import Any, NamedTuple, Protocol
 
 from figure import highest
 from report import Report

@@ -5,9 +5,10 @@ turns. It chooses among KEYS keys by a Zipf distribution, and sleeps for WORK se
 import random
 import sys
 import time
+from collections.abc import Iterator
 from contextlib import contextmanager
 from itertools import accumulate
-from typing import Any, Iterator
+from typing import Any
 
 import fencedb
 import psycopg

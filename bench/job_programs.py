@@ -8,19 +8,19 @@ The program answers with the milliseconds of CPU that the line took."""
 # The modules of bench/ have no annotations and are not on the path that mypy searches.
 # mypy: disable-error-code=import
 import shutil
+from collections.abc import Callable
 from pathlib import Path
-from typing import Callable
 
 import java_programs
-from node_modules import generate_prisma, newest_node
+from node_modules import generate_prisma, link_frameworks
 from pgserver import TOP
 
 SOURCES = TOP / "bench/job"
 # By client: its title, what it needs under build/, and the argument of scripts/deps for that.
-CLIENTS = {"django": ("Django", "python", "newest-python"),
-           "sqlalchemy": ("SQLAlchemy", "python", "newest-python"),
-           "pg": ("pg", "node-newest", "newest-node"),
-           "prisma": ("Prisma", "node-newest", "newest-node"),
+CLIENTS = {"django": ("Django", "python", "python"),
+           "sqlalchemy": ("SQLAlchemy", "python", "python"),
+           "pg": ("pg", "node-frameworks", "node-frameworks"),
+           "prisma": ("Prisma", "node-frameworks", "node-frameworks"),
            "jdbc": ("JDBC", "jvm/jdbc", "java")}
 ROWS, WRITES = 1000, 200
 TABLES = f"""CREATE TABLE item(id int PRIMARY KEY, n int NOT NULL) WITH (fillfactor = 50);
@@ -40,10 +40,10 @@ def program(client: str, build: Path, folder: Path) -> Program:
                 if not word.startswith("-XX:TieredStopAtLevel")]
         return lambda mode, url: [*java, mode, java_programs.jdbc_url(url)]
     if client in ("pg", "prisma"):
-        node = newest_node(folder)
+        link_frameworks(folder)
         if client == "prisma":
-            generate_prisma(node, Path(shutil.copy(SOURCES / "schema.prisma", folder)))
-        command = [f"NODE_PATH={folder}/node_modules", node, SOURCES / "job.js"]
+            generate_prisma(Path(shutil.copy(SOURCES / "schema.prisma", folder)))
+        command = [f"NODE_PATH={folder}/node_modules", "node", SOURCES / "job.js"]
     else:
         command = [f"PYTHONPATH={build}/python-package", build / "python/bin/python3",
                    SOURCES / "job.py"]

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Pictures, by matplotlib. Each shows medians, and a whisker from the least to the greatest round.
 
 `bench/plot.py build/bench/latest.json docs/pictures/cost.svg` redraws the manual's plot."""
@@ -16,9 +16,9 @@ COLORS = {"floor": "#8c959f", "fence": "#0072b2", "for_update": "#d55e00", "cte"
 LABELS = {"cpu_us": "µs of server CPU per append", "rate": "appends per second"}
 # Its own background keeps a picture legible on light and dark pages. With a fixed salt, the same
 # figures give the same file.
-STYLE = {"savefig.facecolor": "#f6f8fa", "axes.facecolor": "#f6f8fa", "axes.spines.top": False,
-         "axes.spines.right": False, "legend.frameon": False, "svg.hashsalt": "fence",
-         "figure.constrained_layout.w_pad": 0.15, "figure.constrained_layout.h_pad": 0.1}
+STYLE: Any = {"savefig.facecolor": "#f6f8fa", "axes.facecolor": "#f6f8fa", "axes.spines.top": False,
+              "axes.spines.right": False, "legend.frameon": False, "svg.hashsalt": "fence",
+              "figure.constrained_layout.w_pad": 0.15, "figure.constrained_layout.h_pad": 0.1}
 # The cases of the part sql_edition, each with its baseline.
 CALLS = {"Append to a log\n(against INSERT)": ("append", "floor"),
          "Assert and INSERT\n(against INSERT in a block)": ("protect", "floor"),

@@ -4,8 +4,8 @@
 import dataclasses
 import signal
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Callable, Optional
 
 from recovery_site import Site, sleep_until
 from recovery_teams import Result, Team
@@ -18,7 +18,7 @@ RESUMED = {"leader": 5, "fleet": 8}
 class Fault:
     title: str
     strike: Strike
-    targets: dict[str, Optional[int]]  # the kinds of Fence's contestants, with their seconds
+    targets: dict[str, int | None]  # the kinds of Fence's contestants, with their seconds
     peers: bool = False
     standbys: int = 0
     prepare: Callable[[Site], None] = lambda site: None
@@ -32,7 +32,7 @@ def side_by_side(measure: Callable[[Team], Result], teams: list[Team]) -> list[R
         return list(pool.map(measure, teams))
 
 
-def of_owner(number: Optional[int] = None, pause: str = "") -> Strike:
+def of_owner(number: int | None = None, pause: str = "") -> Strike:
     """Pauses the owner's work, sends it a signal, or both. Counts from then."""
     def measure(team: Team) -> Result:
         shards, term = team.choose_victim()
@@ -106,11 +106,11 @@ def unnamed_standby(site: Site, _: list[Team]) -> float:
     return since
 
 
-def both(seconds: Optional[int]) -> dict[str, Optional[int]]:
+def both(seconds: int | None) -> dict[str, int | None]:
     return dict.fromkeys(RESUMED, seconds)
 
 
-def resumed(after: int = 0, **more: int) -> dict[str, Optional[int]]:
+def resumed(after: int = 0, **more: int) -> dict[str, int | None]:
     """after: a wait that the fault imposes, for the next renewal or for failover_wait."""
     return {**{kind: after + seconds for kind, seconds in RESUMED.items()}, **more}
 

@@ -5,8 +5,9 @@ import contextlib
 import sys
 import threading
 import time
+from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Callable
+from typing import Any
 
 import psycopg
 from pgserver import DATABASE, TOP
@@ -46,7 +47,7 @@ class Site(contextlib.ExitStack):
         super().__init__()
         self.lease, self.port = lease, PORT
         self.server: Any = SqlServer(extension=True, build=build, conf=SETTINGS)
-        self.nodes = [self.server]  # the primary, and then each node's standby
+        self.nodes: list[Any] = [self.server]  # the primary, and then each node's standby
         self.connections: dict[tuple[str, str], psycopg.Connection[Any]] = {}
 
     def start(self, standbys: int) -> None:

@@ -7,7 +7,8 @@ import dataclasses
 import re
 import time
 from collections import Counter
-from typing import Any, Iterable, Optional
+from collections.abc import Iterable
+from typing import Any
 
 from recovery_site import Site, holds_by, require, sleep_until
 
@@ -49,7 +50,7 @@ class Contestant:
 
 @dataclasses.dataclass(frozen=True)
 class Result:
-    seconds: Optional[float]  # None: never
+    seconds: float | None  # None: never
     stale: int
     exits: int  # of processes that the fault was not aimed at
     moved: int  # shards that another process wrote to afterwards
@@ -109,7 +110,7 @@ class Team:
         require(f"{self.contestant.name} to resume", lambda: (
             "resumed\n" in self.victim.said() or self.victim.process.poll() is not None))
 
-    def recovery(self, since: float, shards: Iterable[int] = ()) -> Optional[float]:
+    def recovery(self, since: float, shards: Iterable[int] = ()) -> float | None:
         """Waits for a commit on every shard, or for one of a new term on each of these.
         Returns the seconds until the last of them."""
         wanted, bound = list(shards or range(self.shards)), since + BOUND * self.site.lease
@@ -122,7 +123,7 @@ class Team:
         recovered = holds_by(bound, lambda: len(firsts()) == len(wanted))
         return max(firsts()) - since if recovered else None
 
-    def result(self, since: float, seconds: Optional[float]) -> Result:
+    def result(self, since: float, seconds: float | None) -> Result:
         """After a while, in which late writes and needless moves would show."""
         sleep_until(time.time() + self.site.lease / 6)
         writers = self.rows("SELECT DISTINCT shard, label FROM {} WHERE committed > %s", since)

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Compares Fence with plain SQL and hand-written checks, alternating between them in one run.
 Starts its own server under TMPDIR, so that disk is measured. `make bench` builds what it needs."""
 import argparse

@@ -5,9 +5,9 @@ import itertools
 import sqlite3
 import time
 import uuid
+from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
-from typing import Callable
 
 from report import Report
 from rounds import interleave

@@ -50,7 +50,7 @@ PG_CPPFLAGS = -isystem $(shell $(PG_CONFIG) --includedir-server) -I$(FENCE_ROOT)
 #   found; exports.map says what is shown. The compiler does not read that, and inlines
 #   only where it is told that nobody replaces a function.
 # -fno-plt: the server binds every name when it loads a library.
-PG_CXXFLAGS = -std=c++17 -fno-exceptions -fno-rtti -fno-threadsafe-statics -fno-strict-aliasing -fwrapv \
+PG_CXXFLAGS = -std=c++23 -fno-exceptions -fno-rtti -fno-threadsafe-statics -fno-strict-aliasing -fwrapv \
   -fno-semantic-interposition -fno-plt -D_GLIBCXX_NO_ASSERTIONS \
   -fstack-protector-strong -ffile-prefix-map=$(FENCE_ROOT)=. $(FENCE_WARNINGS) $(EXTRA_CXXFLAGS)
 SHLIB_LINK = -Wl,-z,noexecstack -Wl,--version-script=$(HERE)exports.map $(EXTRA_LDFLAGS)

@@ -14,6 +14,8 @@ pytest_plugins = ["clusters", "gtest_cases", "marks", "places", "schedule", "ser
 
 # Worker processes that tests start import the same helpers.
 os.environ["PYTHONPATH"] = f"{TOP}/regress:{TOP}/regress/support:{TOP}/scripts"
+# Programs that tests start find this Python and its libraries as python3.
+os.environ["PATH"] = f"{sys.prefix}/bin:{os.environ['PATH']}"
 # A make that a test starts must not join the one that started the tests.
 for name in ("MAKEFLAGS", "MFLAGS", "MAKEOVERRIDES", "MAKELEVEL"):
     os.environ.pop(name, None)

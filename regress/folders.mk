@@ -38,15 +38,15 @@ $(call uses, sqlite, gtest, $(BUILD)/regress/sqlite)
 $(call uses, sqlite conformance matrix, check-sqlite, sqlite)
 $(call uses, pg portable conformance matrix, check-pg, pg sql-edition)
 $(call uses, portable/neighbours, extensions)
-$(call uses, model, pytest)
-$(call uses, sqlite/node sqlite/newest, node, node-modules)
+$(call uses, model, python)
+$(call uses, sqlite/node sqlite/newest, , node-modules)
 # PGlite runs in Node, and its tests are long.
 ifneq ($(filter long-main combinations,$(PART)),)
-$(call uses, conformance, node, node-modules)
+$(call uses, conformance, , node-modules)
 endif
 # The tests of the clients on Citus are the exception. Without Citus they are skipped.
 ifneq ($(and $(call runs,pg/citus),$(wildcard $(shell $(PG_CONFIG) --sharedir 2>/dev/null)/extension/citus.control)),)
-$(call uses, pg/citus, client node, client-built clients node-modules)
+$(call uses, pg/citus, client, client-built clients node-modules)
 endif
 endif
 
@@ -58,7 +58,6 @@ client_deps = $(if $(FOLDER_DEPS),,scripts/deps $(1))
 # The gate fails where it cannot get a part's server or libraries. A folder's run counts the part's
 # tests as skipped instead, so that it also works on a machine that has only Debian's packages.
 SKIP_pg18 = $(if $(shell command -v micromamba),,this part comes from conda-forge; put micromamba on PATH)
-SKIP_newest = $(SKIP_pg18)
 SKIP_asserts = $(if $(wildcard /usr/lib/postgresql/15/bin/postgres),,this part needs the PostgreSQL 15 of Debian 12)
 folder-part-%: THIS_PART = $*
 folder-part-%:

@@ -100,8 +100,8 @@ suites = $(or $(FENCE_TEST_FOLDER),$(addprefix regress/,$(1)),$(EVERY_SUITE))
 # ---- the commands ----------------------------------------------------------
 
 # Each part can run alone, in a fresh clone. The hosted workflow runs them side by side.
-GATE := quick tidy asserts asan newest pg18 main
-COMBINATIONS := long-asserts long-main long-newest long-oldest long-pg18 long-scenes
+GATE := quick tidy asserts asan pg18 main
+COMBINATIONS := long-asserts long-main long-oldest long-pg18 long-scenes
 # `make check-all` keeps this order. A new environment is likeliest to show a fault, so those come first.
 BEYOND_THE_GATE := pg19 platforms packages majors threads fuzz ha races model long-tidy long-asan $(COMBINATIONS) mutants
 TEST_PARTS := $(GATE) $(BEYOND_THE_GATE) valgrind
@@ -149,24 +149,7 @@ part-long-scenes: all-built
 	@PYTHONPATH=regress/support:scripts $(PYTHON) regress/client/scenes/compile_releases.py
 	@$(RUN_PART) -n 8 --dist load $(call suites,client/scenes)
 
-# The libraries of regress/newest, instead of Debian's.
-part-newest part-long-newest: private PYTHON := $(BUILD)/python/bin/python3
-newest-libraries:
-	@scripts/deps newest-python
-	@$(call client_deps,newest-java)
-	@$(call client_deps,newest-node)
-part-newest: built newest-libraries
-	@$(RUN_PART) -n 4 $(call suites)
-
-part-long-newest: all-built newest-libraries
-	@$(RUN_PART) $(call suites)
-ifndef FENCE_TEST_FOLDER
-	@$(call pytest,others) --part=quick --part=main --part=long-main -m 'not newest' regress/client/python \
-	  $(patsubst %,regress/docs/test_%.py,readme guides tutorial sqlite_documents examples_actors examples_outside_store)
-	@$(call pytest,scenes) --part=quick --part=main -n 8 --dist load -k python regress/client/scenes
-endif
-
-part-long-oldest: private PYTHON := $(BUILD)/oldest-frameworks/bin/python3
+part-long-oldest: private PYTHON := $(CURDIR)/build/oldest-frameworks/bin/python3
 part-long-oldest: built
 	@scripts/deps oldest-frameworks
 	@$(RUN_PART) $(call suites)
@@ -196,8 +179,8 @@ part-asserts part-long-asserts: built
 	  $(call clang_variant,asserts,$(UBSAN),$(SANITIZER_RUNTIME)) PG_CONFIG=$$PG_CONFIG pg sql-edition
 	@export BUILD=$(BUILD)/asserts PG_CONFIG=$$(scripts/pg-asserts); $(RUN_PART) $(call suites)
 
-part-mutants: all-built newest-libraries
-	@$(call client_deps,java)
+part-mutants: all-built
+	@$(call client_deps,ci)
 	@$(RUN_PART) --dist load $(call suites)
 
 # Each call has a time limit of its own. -rP shows the numbers of schedules.
@@ -216,9 +199,9 @@ part-model:
 	@scripts/deps model || :
 	@$(RUN_PART) --timeout=0 --dist load regress/model
 
-TIDY_FLAGS = -std=c++17 $(DEFINES) -I. -I$(BUILD)/obj $(CLIENT_INCLUDES) \
+TIDY_FLAGS = $(STANDARD) $(DEFINES) -I. -I$(BUILD)/obj $(CLIENT_INCLUDES) \
   -idirafter $(shell $(PG_CONFIG) --includedir-server)
-TIDY_FLAGS_PG = -std=c++17 -fno-exceptions -fno-rtti $(WARNINGS) $(DEFINES) -I. \
+TIDY_FLAGS_PG = $(STANDARD) -fno-exceptions -fno-rtti $(WARNINGS) $(DEFINES) -I. \
   -isystem $(shell $(PG_CONFIG) --includedir-server)
 part-tidy part-long-tidy:
 	@scripts/deps check
@@ -229,12 +212,12 @@ part-tidy part-long-tidy:
 
 # By clang++, so that these are the builds by the second compiler as well, warnings and all.
 # $(call clang_variant,FOLDER,FLAGS,MORE FOR THE LINKER)
-clang_variant = $(QUIETLY) BUILD=$(BUILD)/$(1) CC=clang CXX=clang++ CXXFLAGS='-O1 -g1' \
+clang_variant = $(QUIETLY) BUILD=$(BUILD)/$(1) CC=$(CLANG) CXX=$(CLANGXX) CXXFLAGS='-O1 -g1' \
   EXTRA_CXXFLAGS='$(2)' EXTRA_LDFLAGS='$(2) $(3)'
 
 # Its run time is linked as a library, which a host and what it loads share. Left out is the
 # type of a function called by pointer: telling it takes the C++ run time.
-SANITIZER_RUNTIME = -shared-libsan -Wl,-rpath,$(dir $(shell clang -print-file-name=libclang_rt.asan-x86_64.so))
+SANITIZER_RUNTIME = -shared-libsan -Wl,-rpath,$(dir $(shell $(CLANG) -print-file-name=libclang_rt.asan-x86_64.so))
 UBSAN := -U_FORTIFY_SOURCE -fno-omit-frame-pointer -fsanitize=undefined -fno-sanitize=function -fno-sanitize-recover=all
 # -O0 halves the time of the build. The tests spend theirs in SQLite and in the allocator.
 SANITIZE := $(UBSAN) -fsanitize=address -O0
@@ -282,7 +265,7 @@ HOST_PROGRAM := $(BUILD)/regress/host$(if $(filter dll,$(SO)),.exe)
 conformance-host: $(HOST_PROGRAM)
 $(HOST_PROGRAM): regress/conformance/host.cc $(BUILD)/obj/sqlite3.o
 	@mkdir -p $(@D)
-	$(CXX) -std=c++17 $(CXXFLAGS) -fPIC -fno-exceptions $(WARNINGS) $(EXTRA_CXXFLAGS) -c $< -o $@.o
+	$(CXX) $(STANDARD) $(CXXFLAGS) -fPIC -fno-exceptions $(WARNINGS) $(EXTRA_CXXFLAGS) -c $< -o $@.o
 	$(CC) -o $@ $@.o $(filter %.o,$^) $(LDFLAGS) $(if $(filter dll,$(SO)),-static,-dynamic)
 $(BUILD)/obj/sqlite3.o: $(AMALGAMATION)/sqlite3.c
 	@mkdir -p $(@D)
@@ -291,7 +274,7 @@ $(BUILD)/obj/sqlite3.o: $(AMALGAMATION)/sqlite3.c
 export FUZZ_SECONDS ?= 15
 part-fuzz:
 	@scripts/deps check
-	@$(QUIETLY) BUILD=$(BUILD)/fuzz CC=clang CXX=clang++ fuzzers \
+	@$(QUIETLY) BUILD=$(BUILD)/fuzz CC=$(CLANG) CXX=$(CLANGXX) fuzzers \
 	  EXTRA_CXXFLAGS='-fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all'
 	@$(RUN_PART) --timeout=0 --dist load regress/stress/fuzz
 
@@ -303,5 +286,5 @@ soak: all-built
 	@PYTHONPATH=$(CURDIR)/regress:$(CURDIR)/regress/support:$(CURDIR)/scripts \
 	  $(PYTHON) regress/stress/soak.py --minutes $(MINUTES) $(SEED:%=--seed %) $(ENGINES)
 
-.PHONY: threads fuzzers conformance-host $(HOSTS) built all-built node-modules node-pg newest-libraries soak \
+.PHONY: threads fuzzers conformance-host $(HOSTS) built all-built node-modules node-pg soak \
   check check-all lint $(TEST_PARTS:%=part-%)

@@ -1,5 +1,5 @@
 # The end of scripts/deps, which sources it. It installs or names those of the Debian packages in
-# $needed and $optional that are missing. Without apt, it only names them.
+# $needed that are missing. Without apt, it only names them.
 
 # A list may be made of others that overlap.
 listed=$needed needed=""
@@ -18,10 +18,8 @@ fi
 has_equivalent() {
   case $1 in
   g++) ${CXX:-g++} --version ;;
-  python3) ${PYTHON:-python3} -c 'import sqlite3; sqlite3.Connection.enable_load_extension' ;;
-  python3-psycopg | python3-pytest) ${PYTHON:-python3} -c "import ${1#python3-}" ;;
-  python3-pytest-xdist) ${PYTHON:-python3} -c "import xdist" ;;
-  python3-pytest-timeout) ${PYTHON:-python3} -c "import pytest_timeout" ;;
+  python3) python3 -c 'import sqlite3; sqlite3.Connection.enable_load_extension' ;;
+  python3-psycopg) python3 -c 'import psycopg' ;;
   postgresql-MAJOR) [ -x "$("$pg_config" --bindir)/postgres" ] ;;
   postgresql-server-dev-MAJOR) has_server_header fmgr.h ;;
   libkrb5-dev) has_server_header libpq/libpq.h || has_header gssapi/gssapi.h ;;
@@ -30,7 +28,7 @@ has_equivalent() {
   libpq-dev) pkg-config --modversion libpq ;;
   libjansson-dev) pkg-config jansson ;;
   pkgconf) command -v pkg-config ;;
-  clang | git | make | pgbouncer | sqlite3) command -v "$1" ;;
+  clang-22 | git | make | pgbouncer | sqlite3) command -v "$1" ;;
   esac >/dev/null 2>&1
 }
 
@@ -93,10 +91,7 @@ installed $package
   esac
 done
 missing=${missing# }
-optional=${optional# }
-if [ -z "$missing$optional" ]; then
-  exit 0
-fi
+[ -n "$missing" ] || exit 0
 
 # Those that are missing and that Debian starts once they are installed.
 services=""
@@ -107,18 +102,12 @@ for package in $missing; do
 done
 
 if [ "$(id -u)" != 0 ]; then
-  all="$missing${missing:+${optional:+ }}$optional"
-  if [ -n "$missing" ]; then
-    echo "deps: required packages are missing; install them with:" >&2
-    echo "  sudo apt-get install --no-install-recommends $all" >&2
-    if [ -n "$services" ]; then
-      echo "That also starts services that Fence does not use. To avoid this, run instead: sudo $0 ${1:-check}" >&2
-    fi
-    exit 1
+  echo "deps: required packages are missing; install them with:" >&2
+  echo "  sudo apt-get install --no-install-recommends $missing" >&2
+  if [ -n "$services" ]; then
+    echo "That also starts services that Fence does not use. To avoid this, run instead: sudo $0 ${1:-check}" >&2
   fi
-  echo "deps: the Node tests are skipped until you run:" >&2
-  echo "  sudo apt-get install --no-install-recommends $all" >&2
-  exit 0
+  exit 1
 fi
 
 # Debian starts what it installs, and PostgreSQL with a new cluster of its own.
@@ -146,17 +135,12 @@ without_services() {
 }
 
 export DEBIAN_FRONTEND=noninteractive
-install() {
-  apt-get install -y -q -o Dpkg::Use-Pty=0 --no-install-recommends "$@"
-}
-echo "deps: installing $missing${missing:+ }$optional"
+echo "deps: installing $missing"
 update_lists
 if [ -n "$services" ]; then
   without_services
 fi
-if [ -n "$missing" ]; then
-  install $missing
-fi
+apt-get install -y -q -o Dpkg::Use-Pty=0 --no-install-recommends $missing
 # Nor at the next start of the machine.
 for package in $services; do
   case "$package" in
@@ -165,7 +149,3 @@ for package in $services; do
   *) update-rc.d "$package" disable >/dev/null || true ;;
   esac
 done
-# Optional, and in a call of its own: where it fails the rest is installed.
-if [ -n "$optional" ] && ! install $optional; then
-  echo "deps: could not install $optional; the Node tests will be skipped" >&2
-fi

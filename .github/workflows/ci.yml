@@ -24,9 +24,9 @@ jobs:
       matrix:
         # The first three make up .ci/run. Weekly and on a tag, all make up `make check-all`.
         part: >-
-          ${{ fromJSON(format('["quick tidy asan", "main", "newest asserts pg18"{0}]',
+          ${{ fromJSON(format('["quick tidy asan", "main", "asserts pg18"{0}]',
           (github.event_name == 'schedule' || startsWith(github.ref, 'refs/tags/v')) &&
-          ', "long-tidy", "long-main", "long-scenes", "long-newest long-oldest", "long-asserts",
+          ', "long-tidy", "long-main", "long-scenes", "long-oldest", "long-asserts",
           "long-pg18", "long-asan", "majors", "pg19", "mutants", "ha", "platforms", "threads",
           "model", "races", "fuzz", "packages"' || '')) }}
     runs-on: ubuntu-24.04
@@ -51,10 +51,12 @@ jobs:
         with:
           fetch-depth: 0  # tests build earlier releases from the history
           persist-credentials: false
-      # Debian has no micromamba. scripts/deps needs it for other PostgreSQL majors, Pythons and Go.
+      # Debian's toolchains are too old, and scripts/deps needs micromamba for other servers.
       - uses: mamba-org/setup-micromamba@v2
         with:
+          environment-file: .github/toolchains.yml
           init-shell: none
+      - run: echo "$MAMBA_ROOT_PREFIX/envs/toolchains/bin" >>"$GITHUB_PATH"
       - run: .ci/run ${{ matrix.part }}
 
   wheels:
@@ -67,9 +69,12 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      # Debian's toolchains are too old, and scripts/deps needs micromamba for other servers.
       - uses: mamba-org/setup-micromamba@v2
         with:
+          environment-file: .github/toolchains.yml
           init-shell: none
+      - run: echo "$MAMBA_ROOT_PREFIX/envs/toolchains/bin" >>"$GITHUB_PATH"
       - run: scripts/deps cross
       - run: make -s -j"$(nproc)" package-clients PLATFORMS='darwin-arm64 darwin-x64'
       - uses: actions/upload-artifact@v4
@@ -98,7 +103,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           environment-name: test
-          create-args: python=3.12 pip make
+          create-args: python=3.15 pip make
       - run: |
           pip install --no-index --find-links wheels fencedb
           FENCE_EXTENSION=$(python -c 'import fencedb; print(fencedb.loadable_path())') \
@@ -119,9 +124,12 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      # Debian's toolchains are too old, and scripts/deps needs micromamba for other servers.
       - uses: mamba-org/setup-micromamba@v2
         with:
+          environment-file: .github/toolchains.yml
           init-shell: none
+      - run: echo "$MAMBA_ROOT_PREFIX/envs/toolchains/bin" >>"$GITHUB_PATH"
       - run: scripts/deps packages  # installs make, too
       - id: release
         run: packaging/may-publish "$GITHUB_REF_NAME" "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" >>"$GITHUB_OUTPUT"
@@ -172,7 +180,7 @@ jobs:
         run: echo "registry=$(npm config get registry)" >>"$GITHUB_OUTPUT"
       - uses: actions/setup-node@v4
         with:
-          node-version: 24  # an older one's npm has no trusted publishing
+          node-version: 26
           registry-url: ${{ steps.default.outputs.registry }}
       - run: npm publish --provenance --access public "./${{ matrix.package }}-${GITHUB_REF_NAME#v}.tgz"
         env:
@@ -192,7 +200,7 @@ jobs:
       - uses: actions/setup-java@v4
         with:
           distribution: temurin
-          java-version: 17
+          java-version: 25
           server-id: central
           server-username: CENTRAL_USERNAME
           server-password: CENTRAL_PASSWORD

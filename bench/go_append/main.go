@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"fencedb"
-	_ "github.com/jackc/pgx/v4/stdlib"
+	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/mattn/go-sqlite3"
 )
 

@@ -4,9 +4,10 @@
 import os
 import sys
 import time
-from contextlib import ExitStack, contextmanager, nullcontext
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from functools import partial
-from typing import Any, Callable, ContextManager, Iterator, NamedTuple
+from typing import Any, NamedTuple
 
 import fencedb
 import psycopg
@@ -17,7 +18,7 @@ class Application(NamedTuple):
     read: Callable[[int], object]
     write: Callable[[int], object]
     call: Callable[[str], object]
-    transaction: Callable[[], ContextManager[Any]]
+    transaction: Callable[[], AbstractContextManager[Any]]
 
 
 def with_django(url: str, hooked: bool) -> Application:

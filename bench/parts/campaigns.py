@@ -5,8 +5,9 @@ import json
 import sys
 import time
 import uuid
+from collections.abc import Iterator
 from functools import partial
-from typing import Any, Iterator
+from typing import Any
 
 from figure import Figure
 from load import cpu_ns

@@ -10,8 +10,9 @@ import sqlite3
 import subprocess
 import sys
 import time
+from collections.abc import Callable
 from contextlib import AsyncExitStack, closing
-from typing import Any, Callable
+from typing import Any
 
 import psycopg
 from figure import Figure
@@ -87,8 +88,8 @@ def with_node(server: Server, url: str, scale: Scale) -> Times:
 
 def with_go(server: Server, url: str, scale: Scale, *flags: str) -> Times:
     printed = subprocess.check_output(
-        [TOP / "scripts/go", "run", "./bench/go_append", url, str(10 * scale.rounds), str(CALLS),
-         str(PAYLOAD_BYTES), *flags], cwd=TOP,
+        [TOP / "scripts/go", "run", TOP / "bench/go_append/main.go", url, str(10 * scale.rounds),
+         str(CALLS), str(PAYLOAD_BYTES), *flags], cwd=TOP,
         env={**os.environ, "FENCE_EXTENSION": f"{server.build}/sqlite/fence.so"})
     return {name: Figure(times) for name, times in json.loads(printed).items()}
 

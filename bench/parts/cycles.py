@@ -3,8 +3,9 @@
 # mypy: disable-error-code=import
 import os
 import time
+from collections.abc import Iterator
 from contextlib import ExitStack
-from typing import Any, Iterator
+from typing import Any
 
 from figure import Figure
 from parts import trips

@@ -4,9 +4,10 @@
 import os
 import tempfile
 import time
+from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import Any, Callable, Collection, Iterator
+from typing import Any
 
 import callgrind
 from figure import Figure

@@ -2,7 +2,8 @@
 # The modules of bench/ have no annotations and are not on the path that mypy searches.
 # mypy: disable-error-code=import
 import random
-from typing import Any, Callable
+from collections.abc import Callable
+from typing import Any
 
 from load import cpu_ns
 from pgserver import Server

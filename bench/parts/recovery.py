@@ -9,9 +9,9 @@ import shutil
 import subprocess
 import sys
 import threading
+from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Iterable
 
 from lock_services import Etcd
 from pgserver import TOP, Server
@@ -40,8 +40,8 @@ def find_commands(build: Path, report: Report) -> Commands:
     if (build / "node/built").exists() or (build / "node-pg/built").exists():
         commands["node"] = ["node", PROGRAMS / "with_fence.js"]
     program = build / "bench/recovery_go"
-    built = subprocess.run([TOP / "scripts/go", "build", "-o", program, "./bench/recovery/go"],
-                           cwd=TOP, check=False)
+    built = subprocess.run([TOP / "scripts/go", "build", "-o", program,
+                            PROGRAMS / "go/main.go"], check=False)
     if built.returncode != 77:  # there is no Go
         built.check_returncode()
         commands["go"] = [program]

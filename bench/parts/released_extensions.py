@@ -40,7 +40,8 @@ def on_sqlite(build: Path) -> dict[str, float]:
             script = [f".load {build}/sqlite/fence", "PRAGMA journal_mode = WAL;",
                       f"SELECT fence_install(); SELECT oplog_metadata_upsert({OWNER});",
                       *(statement.format(idx) + ";" for idx in range(times))]
-            subprocess.run(["valgrind", "--quiet", "--tool=callgrind", "--callgrind-out-file=counts",
+            subprocess.run(["valgrind", "--quiet", "--tool=callgrind",
+                            "--callgrind-out-file=counts",
                             "--toggle-collect=sqlite3_step", "sqlite3", "-bail", "file"],
                            input="\n".join(script).encode(), stdout=subprocess.DEVNULL, cwd=folder,
                            check=True)

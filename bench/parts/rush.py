@@ -2,8 +2,9 @@
 # The modules of bench/ have no annotations and are not on the path that mypy searches.
 # mypy: disable-error-code=import
 import time
+from collections.abc import Iterator
 from functools import partial
-from typing import Any, Iterator
+from typing import Any
 
 from load import cpu_ns
 from parts.sql_edition import SqlStage

@@ -1,7 +1,8 @@
 """CPU time and memory of every call and view, at a usual size and at ten times that."""
 import contextlib
 import os
-from typing import Any, Iterable, Iterator
+from collections.abc import Iterable, Iterator
+from typing import Any
 
 from pgserver import Server
 from report import Report

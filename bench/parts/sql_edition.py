@@ -1,8 +1,8 @@
 """The SQL edition vs the extension and the baselines of the other parts."""
 # The modules of bench/ have no annotations and are not on the path that mypy searches.
 # mypy: disable-error-code="import, misc"
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Iterator
 
 from parts import acquire, locks
 from parts.append import SYNC, scale_for

@@ -4,9 +4,9 @@
 import os
 import subprocess
 import sys
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Callable, Iterable, Iterator, Sequence
 from urllib.parse import urlencode
 
 from parts.sql_edition import APP, SqlStage
@@ -41,7 +41,7 @@ def programs(build: Path, part: str = "trips", name: str = "calls") -> dict[str,
     return {"python": python, "asyncio": [*python, "--async"],
             "node": ["env", f"NODE_PATH={build}/node-pg/node_modules:{build}/node-package", "node",
                      TOP / f"bench/{part}/{name}.js"],
-            "go": [TOP / "scripts/go", "run", f"./bench/{part}/go"],
+            "go": [TOP / "scripts/go", "run", TOP / f"bench/{part}/go/main.go"],
             "cpp": [build / "bench" / part]}
 
 
@@ -55,15 +55,12 @@ def installed_programs(build: Path, *part_and_name: str) -> dict[str, Command]:
 
 
 def hooked_programs(build: Path) -> dict[str, Command]:
-    """Debian's libraries are too old for the hooks, so these need the newest."""
-    python, node = build / "python/bin/python3", build / "node-newest/bin/node"
-    found: dict[str, Command] = {}
-    if python.exists():
-        found |= {name: ["env", f"PYTHONPATH={build}/python-package", python,
-                         TOP / "bench/trips/hooked_calls.py", name] for name in FRAMEWORKS}
-    if node.exists():
+    found: dict[str, Command] = {
+        name: ["env", f"PYTHONPATH={build}/python-package", sys.executable,
+               TOP / "bench/trips/hooked_calls.py", name] for name in FRAMEWORKS}
+    if (build / "node-frameworks").exists():
         path = f"{build}/node-frameworks/node_modules:{build}/node-package"
-        found["node"] = ["env", f"NODE_PATH={path}", node, TOP / "bench/trips/hooked_calls.js"]
+        found["node"] = ["env", f"NODE_PATH={path}", "node", TOP / "bench/trips/hooked_calls.js"]
     return found
 
 
@@ -114,7 +111,7 @@ def run(server: Server, scale: Scale, report: Report) -> None:
     if hooked := hooked_programs(server.build):
         tables.append(("Round trips with the hook", hooked, HOOKED_CALLS))
     else:
-        report.say("The hooks need `scripts/deps newest-python` or `scripts/deps newest-node`.")
+        report.say("The hook for Node needs `scripts/deps node-frameworks`.")
     for edition, title, kind in (("extension", "the extension", Stage),
                                  ("sql", "the SQL edition", SqlStage)):
         with kind(server) as stage:

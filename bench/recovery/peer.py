@@ -10,7 +10,8 @@ import signal
 import sys
 import threading
 import time
-from typing import Any, Iterator, Optional
+from collections.abc import Iterator
+from typing import Any
 
 import psycopg
 import turns
@@ -112,7 +113,7 @@ class Lease:
 
 
 class UncheckedTable(Lease):
-    def update(self, change: str, condition: str) -> Optional[int]:
+    def update(self, change: str, condition: str) -> int | None:
         row = self.connection("lease").execute(
             f"UPDATE {NAME}_lease SET {change} WHERE {condition} RETURNING token").fetchone()
         return row[0] if row else None

@@ -12,7 +12,9 @@ way, it prints `resumed`."""
 import os
 import sys
 import threading
-from typing import Any, Callable, ContextManager
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from typing import Any
 
 import psycopg
 
@@ -39,7 +41,7 @@ def start() -> None:
     os.write(1, b"ready\n")
 
 
-def take_turn(transaction: Callable[[], ContextManager[Connection]], shard: int,
+def take_turn(transaction: Callable[[], AbstractContextManager[Connection]], shard: int,
               term: float) -> None:
     try:
         place = pauses.pop()

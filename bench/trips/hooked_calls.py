@@ -6,9 +6,9 @@ A call is "statement" or "transaction", and the number of current owners, as in 
 import asyncio
 import os
 import sys
+from collections.abc import Callable
 from contextlib import ExitStack
 from functools import partial
-from typing import Callable
 
 import fencedb
 import psycopg

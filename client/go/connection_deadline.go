@@ -105,10 +105,3 @@ func until(ctx context.Context, done <-chan struct{}) (context.Context, context.
 	}()
 	return ctx, cancel
 }
-
-// detached has the values of a context, and never ends.
-type detached struct{ context.Context }
-
-func (detached) Deadline() (time.Time, bool) { return time.Time{}, false }
-func (detached) Done() <-chan struct{}       { return nil }
-func (detached) Err() error                  { return nil }

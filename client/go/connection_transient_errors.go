@@ -9,6 +9,7 @@ import (
 	"net"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -205,12 +206,5 @@ func isTransient(err error) bool {
 }
 
 func is(err error, targets ...error) bool {
-	for _, cause := range causes(err) { // errors.Is enters joined errors only from Go 1.20 on
-		for _, target := range targets {
-			if errors.Is(cause, target) {
-				return true
-			}
-		}
-	}
-	return false
+	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 }

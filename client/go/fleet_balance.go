@@ -2,8 +2,7 @@ package fencedb // A member's quota, and the two polls that must agree.
 
 import (
 	"errors"
-	"hash/maphash"
-	"math/rand"
+	"math/rand/v2"
 	"sort"
 	"strconv"
 	"sync/atomic"
@@ -21,7 +20,6 @@ const (
 // goroutine uses it.
 type balancer struct {
 	*Fleet
-	random   *rand.Rand
 	began    instant
 	warm     bool
 	previous roster // the last poll of the warmup
@@ -37,10 +35,7 @@ type balancer struct {
 }
 
 func newBalancer(f *Fleet) *balancer {
-	// Before Go 1.20, the global source gives every process the same numbers.
-	seed := maphash.String(maphash.MakeSeed(), "")
-	return &balancer{Fleet: f, random: rand.New(rand.NewSource(int64(seed))), began: now(),
-		latest: map[int]*Shard{}}
+	return &balancer{Fleet: f, began: now(), latest: map[int]*Shard{}}
 }
 
 // untilNext returns the time until the poll after this one is due.
@@ -158,7 +153,7 @@ func (b *balancer) take(wanted int, poll roster) error {
 	if err != nil {
 		return err
 	}
-	numbers := b.random.Perm(b.shards)
+	numbers := rand.Perm(b.shards)
 	sort.SliceStable(numbers, func(i, j int) bool {
 		return b.isFormer(numbers[i]) && !b.isFormer(numbers[j])
 	})

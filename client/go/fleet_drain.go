@@ -62,7 +62,7 @@ func (o *Owner) pastStop(ctx context.Context) (context.Context, context.CancelFu
 	if sh == nil || ctx.Value(sh) == nil || ctx.Err() != nil && sh.stopping.Err() == nil {
 		return ctx, func() {}
 	}
-	lasting, cancel := context.WithCancel(detached{ctx})
+	lasting, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	go func() {
 		if await(lasting, ctx.Done()) && ctx.Err() == context.Canceled && sh.stopping.Err() == nil {
 			cancel()

@@ -3,6 +3,7 @@ package fencedb // Joining a fleet, the member key, and leaving.
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"time"
 )
 
@@ -72,7 +73,7 @@ func (b *balancer) enter(poll roster) (err error) {
 		used[one.key] = true
 	}
 	for {
-		key := fmt.Sprintf("member/%d/%d", b.shards, b.random.Intn(2*len(poll.members)+16))
+		key := fmt.Sprintf("member/%d/%d", b.shards, rand.IntN(2*len(poll.members)+16))
 		if !used[key] {
 			if b.member, err = b.try(key, nil); b.member != nil {
 				b.memberKey = key

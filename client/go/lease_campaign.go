@@ -290,7 +290,7 @@ func (n name) contended(label, reason string) error {
 func (s *Session) poll(ctx context.Context, r request, writer string,
 	waited time.Duration) (found standing, err error) {
 	// Cancelling a poll in flight could let it win after the resignation that follows.
-	if ctx = (detached{ctx}); r.job != nil {
+	if ctx = context.WithoutCancel(ctx); r.job != nil {
 		found, err = r.job.poll(ctx, r, writer, waited)
 	} else {
 		found, err = s.askStanding(ctx, writer,

@@ -113,7 +113,7 @@ func (o *Owner) conclude(ctx context.Context) error {
 	}
 	var first error
 	for _, tx := range open {
-		done, err := bounded(detached{ctx}, s, s.deadline, nil,
+		done, err := bounded(context.WithoutCancel(ctx), s, s.deadline, nil,
 			func(ctx context.Context) (bool, error) { return o.markOn(ctx, tx, steps) })
 		if done && err == nil {
 			o.outlast(tx)
@@ -155,7 +155,7 @@ func (o *Owner) markOnPool(ctx context.Context, steps string) (bool, error) {
 	}
 	limited, cancel := context.WithTimeout(ctx, s.deadline)
 	defer cancel()
-	done, err := repeated(detached{ctx}, s, s.deadline, nil, mark)
+	done, err := repeated(context.WithoutCancel(ctx), s, s.deadline, nil, mark)
 	for (isBroken(err) || isReadOnly(err)) && o.Sleep(limited, renewalPause(s.lease)) == nil {
 		last := err
 		done, err = repeated(limited, s, s.deadline, o.ctx.Done(), mark)

@@ -10,7 +10,7 @@ var errReleased = failure(ErrRefused, "the key was released")
 
 // own returns an owner whose lease the session renews.
 func (s *Session) own(ctx context.Context, r request, won standing, sent instant) (*Owner, error) {
-	o := newOwner(detached{ctx}, context.Background(), r, won, sent)
+	o := newOwner(context.WithoutCancel(ctx), context.Background(), r, won, sent)
 	s.mu.Lock()
 	closed := s.owners == nil
 	if !closed {

@@ -65,7 +65,7 @@ func newOwner(ctx, calls context.Context, r request, won standing, sent instant)
 	o.last.Store(won.Last)
 	o.renewal.Store(&sent)
 	o.calls, o.stopCalls = context.WithCancel(calls)
-	o.ctx, o.cancel = withCancelCause(context.WithValue(ctx, r.name, o))
+	o.ctx, o.cancel = context.WithCancelCause(context.WithValue(ctx, r.name, o))
 	return o
 }
 
@@ -83,8 +83,8 @@ func (o *Owner) Writer() string { return o.writer() }
 // String names the key and the epoch.
 func (o *Owner) String() string { return fmt.Sprintf("%v at epoch %d", o.name, o.epoch) }
 
-// Context returns a context that ends when the key is lost or released. From Go 1.20 on,
-// context.Cause gives the error of Owner.Err for it.
+// Context returns a context that ends when the key is lost or released. context.Cause gives the
+// error of Owner.Err for it.
 func (o *Owner) Context() context.Context { return o.ctx }
 
 // Work runs as the owner of a key. ctx ends when the key is lost, or when the caller's context
@@ -93,7 +93,7 @@ type Work func(ctx context.Context, owner *Owner) error
 
 // workContext returns a context that ends with outer or the ownership.
 func (o *Owner) workContext(outer context.Context) (context.Context, func(cause error)) {
-	ctx, cancel := withCancelCause(context.WithValue(outer, o.name, o))
+	ctx, cancel := context.WithCancelCause(context.WithValue(outer, o.name, o))
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.stopWork = cancel; o.loss != nil {

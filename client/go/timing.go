@@ -60,18 +60,3 @@ func hangingConnectPause(hanging int) time.Duration {
 func nextReminder(age time.Duration) time.Duration {
 	return min(max(3*age, 10*time.Second), age+time.Hour)
 }
-
-// min and max are built in from Go 1.21 on.
-func min[T ~int | ~int64](a, b T) T {
-	if a < b {
-		return a
-	}
-	return b
-}
-
-func max[T ~int | ~int64](a, b T) T {
-	if a > b {
-		return a
-	}
-	return b
-}

@@ -118,10 +118,10 @@ func asOwner[T transaction](ctx context.Context, o *Owner, open opener[T],
 	}
 	if err != nil {
 		tx.endedEarly = s.sqlite && isLocked(err) && tx.checkOpen(life) != nil
-		_ = send(detached{ctx}, s.deadline, func(context.Context) error { return tx.rollback() })
+		_ = send(context.WithoutCancel(ctx), s.deadline, func(context.Context) error { return tx.rollback() })
 		return tx.unlessStored(life, o.explained(ctx, err), o.writer())
 	}
-	if err = send(detached{ctx}, commitDeadline(s.lease), tx.commit); err == nil {
+	if err = send(context.WithoutCancel(ctx), commitDeadline(s.lease), tx.commit); err == nil {
 		o.Progress()
 	} else if !s.sqlite && is(err, ErrConnectionLost, context.Canceled, context.DeadlineExceeded) {
 		return failure(ErrUnknownOutcome,

@@ -29,12 +29,10 @@ type NativeTx[Tag any, Row interface{ Scan(...any) error }] interface {
 // Give each statement the context that work receives. It ends with ctx or the key, but goes on
 // while a shard drains. Only one goroutine may use a pgx.Tx, so the rollback waits until work has
 // returned or panicked. If work hangs, the key's next owner evicts the transaction.
-//
-// Before Go 1.21, write Transact[pgconn.CommandTag, pgx.Row].
 func Transact[Tag any, Row interface{ Scan(...any) error }, Tx NativeTx[Tag, Row]](
 	ctx context.Context, owner *Owner, begin func(context.Context) (Tx, error),
 	work func(ctx context.Context, tx Tx) error) error {
-	call := &nativeCall[Tag, Row]{owner: owner, detached: detached{ctx},
+	call := &nativeCall[Tag, Row]{owner: owner, detached: context.WithoutCancel(ctx),
 		begin: func(ctx context.Context) (NativeTx[Tag, Row], error) { return begin(ctx) }}
 	defer call.close()
 	return asOwner(ctx, owner, call.open, func(life context.Context, t nativeTx[Tag, Row]) error {

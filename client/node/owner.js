@@ -129,7 +129,6 @@ class Owner {
     await this.#leave('release');
   }
 
-  // Node 20.4 and later have the symbol. On an older Node this defines an unused method.
   [Symbol.asyncDispose]() { return this.release(); }
 
   /** @typedef {'success' | 'failure' | 'release'} Cause */

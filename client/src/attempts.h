@@ -15,7 +15,7 @@ Duration pause_after(int failures, const Backoff& backoff);
 
 // Returns what step returns. again(error) says whether a failure is worth another attempt.
 template <typename Step, typename Again>
-auto attempt(const Backoff& backoff, Step step, Again again) {
+auto attempt(const Backoff& backoff, const Step& step, Again again) {
   for (int failures = 1;; ++failures) {
     try {
       return step();

@@ -24,6 +24,7 @@ std::optional<int64_t> Json::number() const {
 
 std::vector<Json> Json::elements() const {
   std::vector<Json> elements;
+  elements.reserve(json_array_size(value_.get()));
   for (size_t i = 0; i < json_array_size(value_.get()); ++i) {
     elements.emplace_back(json_incref(json_array_get(value_.get(), i)));
   }

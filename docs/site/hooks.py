@@ -9,8 +9,8 @@ from collections import Counter
 from pathlib import Path
 from typing import Any, Iterator
 
-from mkdocs.exceptions import PluginError  # type: ignore[import]
-from mkdocs.structure.files import File, InclusionLevel  # type: ignore[import]
+from mkdocs.exceptions import PluginError  # type: ignore[import-not-found]
+from mkdocs.structure.files import File, InclusionLevel  # type: ignore[import-not-found]
 
 TOP = Path(__file__).resolve().parents[2]
 GENERATED = {f"docs/reference/{client}.md" for client in ("python", "node", "go", "cpp")}

@@ -271,7 +271,7 @@ def test_shards_locks_top(owned, place, start):
     owned.rows("SELECT delegation_scope_set('n', 'external')")
     owned.rows("SELECT delegation_grant('n', 'k', ?, 300000, 0)", WRITER)
     wait = f"SELECT delegation_grant('n', 'k', '{new_writer()}', 1000, 30000)"
-    start("/usr/bin/python3", "-c", f"from databases import *; open_database({place}).rows({wait!r})")
+    start("python3", "-c", f"from databases import *; open_database({place}).rows({wait!r})")
     assert [(row["shard"], row["address"]) for row in answer("shards s")["shards"]] == [(0, "here"), (1, "here")]
     wait_until(lambda: answer("locks n k")["waiters"])
     assert answer("locks other") == {"locks": [], "waiters": []}

@@ -11,7 +11,7 @@ from sql_edition import APP, SqlServer
 
 def errors_of(source, *flags):
     """The numbers of the lines that do not compile."""
-    done = subprocess.run(["g++", "-std=c++17", "-fsyntax-only", f"-I{variant.TOP}/client/include", *flags, "-xc++", "-"],
+    done = subprocess.run(["g++", "-std=c++23", "-fsyntax-only", f"-I{variant.TOP}/client/include", *flags, "-xc++", "-"],
                           input=source, text=True, capture_output=True, check=False)
     print(done.stderr)
     lines = {int(line) for line in re.findall(r"^<stdin>:(\d+):\d+: error", done.stderr, re.M)}

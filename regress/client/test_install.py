@@ -1,4 +1,4 @@
-"""What `make install` gives a user, and that what was written for the last release works with it."""
+"""What `make install` gives a user, and that programs for the last release work with it."""
 import re
 
 import pytest
@@ -17,7 +17,7 @@ def program_of_the_last_release(request, tmp_path_factory):
     folder, library = tmp_path_factory.mktemp("program"), variant.built("client")
     succeed("tar", "-xf", release.CLIENT / f"{release.LAST}-headers.tar.xz", "-C", folder)
     headers = folder if request.param == "relinked" else "client/include"
-    succeed("g++", "-std=c++17", "-Wall", "-Wextra", "-Werror", f"-I{headers}",
+    succeed("g++", "-std=c++23", "-Wall", "-Wextra", "-Werror", f"-I{headers}",
             "regress/client/programs/every_class.cc", f"-L{library}", f"-Wl,-rpath,{library}",
             "-lfence_client", "-pthread", "-o", folder / "program")
     return folder / "program"

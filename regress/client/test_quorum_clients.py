@@ -51,7 +51,7 @@ def pair_with_policy(shared, policy):
 @pytest.fixture(name="gate", scope="module")
 def gate_program(tmp_path_factory):
     path = tmp_path_factory.mktemp("gate") / "gate"
-    succeed("g++", "-std=c++17", "-Iclient/include", HERE / "programs/gate.cc", "-o", path,
+    succeed("g++", "-std=c++23", "-Iclient/include", HERE / "programs/gate.cc", "-o", path,
             variant.built("client/libfence_client.a"), *make_variable("CLIENT_LIBS"))
     return path
 

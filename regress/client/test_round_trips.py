@@ -45,7 +45,6 @@ def test_the_round_trips_of_transactions(place, database, engine, client):
     assert database.rows("SELECT count(*) FROM trip") == [(4 * trips.ROUNDS,)]
 
 
-@pytest.mark.newest
 @pytest.mark.parametrize("framework, engine", [
     *((name, "postgresql") for name in (*trips.FRAMEWORKS, "node")), ("django", "sql"),
     ("node", "sql")])

@@ -22,7 +22,6 @@ celery.signals.worker_ready.connect(lambda **_: bill.delay(), weak=False)
 """
 
 
-@pytest.mark.newest
 @ON_SQLITE
 @pytest.mark.parametrize("flags", [["--single-child"], pytest.param([], marks=pytest.mark.long)])
 def test_only_with_single_child_a_running_task_outlasts_term(run, flags):

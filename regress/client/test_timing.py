@@ -72,7 +72,7 @@ def cpp(timers, folder):
     (folder / "main.cc").write_text(
         '#include <iostream>\n#include "client/src/lease/timing.h"\nusing namespace fence;\n'
         f"int main() {{\nstd::cout << renewal_batch;\n{lines}}}")
-    succeed("c++", "-std=c++17", "-I", variant.TOP, "-o", folder / "main", folder / "main.cc")
+    succeed("c++", "-std=c++23", "-I", variant.TOP, "-o", folder / "main", folder / "main.cc")
     return list(map(int, succeed(folder / "main").split()))
 
 

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Runs the conformance files on one engine: every engine must print the same.
 
 usage: run.py [--engine NAME] [--update] [--folder DIR] [NAME...]

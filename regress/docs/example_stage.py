@@ -53,7 +53,7 @@ class Stage:
         watched = [STOP_AT, *stop] if stop else []
         output = self.folder / f"output{len(self.programs)}"
         self.programs.append(Program(
-            ["/usr/bin/python3", *watched, self.place / program, *arguments], output))
+            ["python3", *watched, self.place / program, *arguments], output))
         return self.programs[-1]
 
     def ask(self, sql, *values):

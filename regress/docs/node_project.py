@@ -5,15 +5,14 @@ import shutil
 
 from commands import succeed
 from docs.guide_project import PROJECTS, Project, apply_diff, blocks
-from node_modules import generate_prisma, newest_node
+from node_modules import generate_prisma, link_frameworks
 from pgserver import TOP
 
 NODE_GUIDES = "nestjs", "fastify"
 
 
 def new_package(folder):
-    """Returns the Node that runs it."""
-    node = newest_node(shutil.copytree(PROJECTS / "node", folder, dirs_exist_ok=True))
+    link_frameworks(shutil.copytree(PROJECTS / "node", folder, dirs_exist_ok=True))
     # The layout that npm installs, because an ES module finds the types through package.json.
     package = folder / "node_modules/fencedb"
     built = package.resolve()
@@ -21,16 +20,15 @@ def new_package(folder):
     (package / "client").mkdir(parents=True)
     (package / "client/node").symlink_to(built)
     shutil.copy(TOP / "package.json", package)
-    return node
 
 
-def compile_package(node, folder):
-    succeed(node, folder / "node_modules/typescript/bin/tsc", "--project", folder)
+def compile_package(folder):
+    succeed("node", folder / "node_modules/typescript/bin/tsc", "--project", folder)
 
 
 @functools.cache
 def compiled(guide, folder):
-    node = new_package(folder)
+    new_package(folder)
     shutil.copytree(PROJECTS / guide, folder, dirs_exist_ok=True)
     for diff in *blocks(guide, "diff"), (folder / "liveness.diff").read_text():
         apply_diff(folder, diff)
@@ -39,18 +37,18 @@ def compiled(guide, folder):
         with (folder / name).open("a" if continued else "x") as file:
             file.write(block)
     for schema in folder.glob("*.prisma"):
-        generate_prisma(node, schema)
-    compile_package(node, folder)
-    return node, folder
+        generate_prisma(schema)
+    compile_package(folder)
+    return folder
 
 
 class NodeProject(Project):
     sources = "*.js"
 
     def __init__(self, guide, tmp_path_factory, server, database):
-        node, original = compiled(guide, tmp_path_factory.getbasetemp() / guide)
+        original = compiled(guide, tmp_path_factory.getbasetemp() / guide)
         super().__init__(guide, tmp_path_factory.mktemp("project"), server, database, original)
-        self.interpreter = node, "--test-reporter=tap"
+        self.interpreter = "node", "--test-reporter=tap"
 
     def remove_hook(self):
         self.edit(r"followOwner\(", "(")

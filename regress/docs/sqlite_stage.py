@@ -35,7 +35,7 @@ def interpreter_of(way):
     """What runs a program: its command, and what it needs in its environment."""
     if way == NODE:
         return ["node", "-r", HERE / "watched.js"], {"NODE_PATH": node_modules()}
-    return ["/usr/bin/python3", HERE / "watched.py"], {}
+    return ["python3", HERE / "watched.py"], {}
 
 
 class Stage:

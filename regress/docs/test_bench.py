@@ -59,7 +59,6 @@ def test_what_was_not_measured_is_not_met():
 
 
 def test_the_pictures_show_the_figures(tmp_path):
-    pytest.importorskip("matplotlib", reason="matplotlib is missing; run `scripts/deps plots`")
     report = Report(tmp_path)
     assert not plot.draw_costs(tmp_path / "cost.svg", report.figures)
     for i, name in enumerate(("extension", "sql", "sqlite")):
@@ -77,7 +76,6 @@ def test_the_pictures_show_the_figures(tmp_path):
 
 
 def test_a_long_whisker_does_not_move_the_number_of_its_bar():
-    pytest.importorskip("matplotlib", reason="matplotlib is missing; run `scripts/deps plots`")
     figures = {"a": 443, "a.min": 400, "a.max": 1300, "b": 1103, "b.min": 1000, "b.max": 1200}
     _, (axes,) = plot.canvas(8, 2, 1, 1)
     plot.draw_bars(axes, figures, ["A", "B"], {("SQL edition", "sql"): ["a", "b"]}, 0)
@@ -174,7 +172,6 @@ def test_the_job_has_500_reads_and_200_writes():
         assert (job.count("r"), job.count("w"), job.count(";")) == (500, 200, units)
 
 
-@pytest.mark.newest
 @pytest.mark.parametrize("client", job_programs.CLIENTS)
 def test_a_run_of_the_job_counts_the_round_trips_of_each_client(tmp_path, client):
     done = subprocess.run(["env", f"CLIENTS={client}", "MEASURES=trips time unowned", BENCH / "run.py", "--scale", "smoke",

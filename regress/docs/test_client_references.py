@@ -18,7 +18,7 @@ ITEM = re.compile(r"^- \*\*`(.*?)`\*\*(?: \(.*?[`)]\)(?=:|$))?(.*)", re.M)
 @pytest.fixture(scope="module")
 def generated(tmp_path_factory):
     """The folders of the references, and of the Node packages that made them."""
-    for tool in TOP / BUILD / "docs-tools/bin/doxygen", "go", "npm", "clang++":
+    for tool in TOP / BUILD / "docs-tools/bin/doxygen", "go", "npm", "clang++-22":
         if not shutil.which(tool):
             pytest.skip(f"{tool} is not installed; run `scripts/deps docs` and `make deps`")
     folder = tmp_path_factory.mktemp("references")

@@ -64,7 +64,6 @@ def midnight(day: datetime.date) -> int:
     return int(datetime.datetime.combine(day, datetime.time(), BERLIN).timestamp())
 
 
-@pytest.mark.newest
 @pytest.mark.plain_build
 def test_the_readmes_job_succeeds_once_on_each_date_after_a_first_day_that_fails(start, tmp_path):
     hours = range(midnight(DAYS[0]), midnight(DAYS[-1]) + 24 * 3600, 3600)
@@ -143,7 +142,6 @@ def test_a_job_that_is_done_runs_now(shell, schedule):
         assert [shell(now), shell(report(NEXT_TICK))] == ["ran\n", "ran\n"]
 
 
-@pytest.mark.newest
 def test_the_readmes_job_runs_now(shell, page_server, tmp_path):
     page_server.sql("CREATE TABLE invoice(cents bigint);"
                     " SELECT fence.fence_protect('invoice', 'app', key => 'billing')")

@@ -5,13 +5,14 @@ import signal
 import socket
 
 import pytest
+from celery import Celery
 import transcript
 from docs.guide_project import CHORES, START_UP, Project, blocks, protection
 from docs.sweeping import check_sweep
 from program import wait_until
 from sql_edition import APP, INSTALLER, SqlServer
 
-pytestmark = [pytest.mark.long, pytest.mark.newest]
+pytestmark = pytest.mark.long
 
 GRANTS = f"""SELECT fence.fence_grant_writer('{APP}');
              GRANT ALL ON ALL TABLES IN SCHEMA public TO {APP}"""
@@ -73,7 +74,6 @@ def deliver(project):
 
 
 def settle(project, queue, order):
-    from celery import Celery  # Debian's Python also collects this file
     folders = dict.fromkeys(["data_folder_in", "data_folder_out"], str(project.folder / "sent"))
     with Celery(broker="filesystem://", broker_transport_options={
             **folders, "control_folder": str(project.folder / "control")}) as app:

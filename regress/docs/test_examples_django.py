@@ -1,6 +1,5 @@
 """examples/recipes/django_runs: its own suite, its migrations, and a cancelled run."""
 import contextlib
-import importlib.util
 import os
 import sqlite3
 import sys
@@ -41,8 +40,6 @@ class DjangoProject:
 
 @pytest.fixture(name="project", params=["extension", "SQL edition", "SQLite"])
 def django_project(request, start, tmp_path):
-    if not all(map(importlib.util.find_spec, ("django", "psycopg2"))):
-        pytest.skip("Django or psycopg2 is not installed; run `scripts/deps drivers`")
     if request.param == "SQLite":
         path = tmp_path / "runs.db"
         with contextlib.closing(fenced_file.connect(path, isolation_level=None)) as db:
@@ -65,7 +62,6 @@ def django_project(request, start, tmp_path):
         server.sql(f"DROP DATABASE {name} WITH (FORCE)")
 
 
-@pytest.mark.newest(also="debian")
 def test_djangos_own_suite_passes(project):
     for options in [[]] if "SQLITE" in project.variables else [[], ["--parallel", "2"]]:
         finish(suite := project.manage("runs_owner", "test", "runs", *options))
@@ -95,7 +91,6 @@ def cancel_the_run_of_a_frozen_worker(project, document, in_a_request=False):
     return finish(worker), project.runs()[-1]
 
 
-@pytest.mark.newest(also="debian")
 def test_django_migrates_rows_and_then_a_cancelled_run_stays_cancelled(project, tmp_path):
     finish(project.manage("runs_owner", "migrate", "runs", "0002"))
     # Negative IDs leave 1 for the next rows, with or without a sequence.
@@ -114,7 +109,6 @@ def test_django_migrates_rows_and_then_a_cancelled_run_stays_cancelled(project, 
 
 
 @pytest.mark.parametrize("project", ["SQLite"], indirect=True)
-@pytest.mark.newest(also="debian")
 def test_django_rebuilds_the_table_forwards_and_backwards(project, tmp_path):
     finish(project.manage("runs_owner", "migrate", "runs", "0001"))  # the file has no Fence yet
     for target in "0004", "0003":
@@ -138,8 +132,7 @@ def test_django_without_fence_overwrites_the_cancellation(project, tmp_path):
 @pytest.mark.parametrize("project, fence, outcome", [
     pytest.param("extension", "off", ('{"state": "done"}', ("done", 3)),
                  marks=pytest.mark.long("mutants")),
-    pytest.param("extension", "on", ('{"refused": "ZF003"}', ("cancelled", 0)),
-                 marks=pytest.mark.newest(also="debian")),
+    ("extension", "on", ('{"refused": "ZF003"}', ("cancelled", 0))),
     ("SQL edition", "on", ('{"refused": "ZF003"}', ("cancelled", 0)))], indirect=["project"])
 def test_django_cancels_a_frozen_atomic_request(project, tmp_path, fence, outcome):
     project.variables["FENCE"] = fence
@@ -148,7 +141,6 @@ def test_django_cancels_a_frozen_atomic_request(project, tmp_path, fence, outcom
 
 
 @pytest.mark.parametrize("project", ["extension"], indirect=True)
-@pytest.mark.newest(also="debian")
 def test_django_sees_a_cancellation_behind_a_router(project, page_server):
     finish(project.manage("runs_owner", "migrate"))
     project.db.execute(f"INSERT INTO runs_document VALUES (1, '{PAGE}')")

@@ -23,7 +23,7 @@ UNIT = RECIPE / "scheduler.service"
 @pytest.fixture(scope="module")
 def ruby():
     if not shutil.which("ruby") or subprocess.call(["ruby", "-e", "require 'pg'"]):
-        pytest.skip("Ruby or ruby-pg is not installed; run `scripts/deps drivers`")
+        pytest.skip("Ruby or ruby-pg is not installed; run `scripts/deps ruby`")
 
 
 @pytest.fixture(name="db")

@@ -1,6 +1,5 @@
 """examples/recipes: a frozen worker overwrites what was stored meanwhile, unless Fence is on."""
 import functools
-import importlib.util
 import random
 import re
 import sys
@@ -80,7 +79,7 @@ def end_the_lease(db, waiters=1):
 
 
 @pytest.mark.parametrize("fence, language", [
-    off("js"), ("on", "js"), pytest.param("on", "py", marks=pytest.mark.newest)])
+    off("js"), ("on", "js"), ("on", "py")])
 def test_langgraph(db, run, fence, language):
     def stored():
         return [set(db.execute(f"SELECT t::text FROM {table} t")) for table in CHECKPOINTS]
@@ -117,7 +116,6 @@ def test_langgraph(db, run, fence, language):
     assert answer(ask("Thanks"), "Bye") == f"{kept} | Thanks | Bye"
 
 
-@pytest.mark.newest
 @pytest.mark.parametrize("fence", ["on"])
 def test_langgraph_waits_for_its_key_through_a_restart(page_server, run):
     finish(run("langgraph/agent.py", "--setup"))
@@ -291,15 +289,8 @@ def test_gorm(db, run, built, fence, cents):
         db, lambda: run("gorm/bill.go", 7), fence, "gate") == [(7, cents)]
 
 
-def need_alembic():
-    if not all(map(importlib.util.find_spec, ("alembic", "psycopg2"))):
-        pytest.skip("Alembic or psycopg2 is not installed; run `scripts/deps drivers`")
-
-
-@pytest.mark.newest(also="debian")
 @both_ways
 def test_sqlalchemy_and_alembic(db, run, fence, cents):
-    need_alembic()
     finish(run("sqlalchemy_alembic/alembic.ini", "upgrade", "1"))
     with db.transaction():
         db.execute("SELECT fence.fence_acquire('invoices', 7, 0)")
@@ -312,8 +303,7 @@ def test_sqlalchemy_and_alembic(db, run, fence, cents):
         db, lambda: run("sqlalchemy_alembic/bill.py", 7), fence) == [(7, cents)]
 
 
-@pytest.mark.parametrize("fence, fees", [
-    off(2), pytest.param("on", 1, marks=pytest.mark.newest(also="debian"))])
+@pytest.mark.parametrize("fence, fees", [off(2), ("on", 1)])
 def test_a_scheduled_job_on_three_hosts(db, run, fees):
     def host(day="2030-01-01"):
         return run("scheduled_job/charge.py", day)
@@ -339,11 +329,9 @@ def test_a_scheduled_job_on_three_hosts(db, run, fees):
 @pytest.mark.parametrize("fence", ["on"])
 @pytest.mark.parametrize("setup, program", [
     ("drizzle/setup.sql", "drizzle/bill.js"), ("gorm/setup.sql", "gorm/bill.go"),
-    pytest.param("sqlalchemy_alembic/alembic.ini upgrade head", "sqlalchemy_alembic/bill.py",
-                 marks=pytest.mark.newest(also="debian"))], ids=["drizzle", "gorm", "sqlalchemy"])
+    ("sqlalchemy_alembic/alembic.ini upgrade head", "sqlalchemy_alembic/bill.py")],
+    ids=["drizzle", "gorm", "sqlalchemy"])
 def test_behind_a_router_an_invoice_has_the_latest_purchase(page_server, db, run, setup, program):
-    if "alembic" in setup:
-        need_alembic()
     finish(run(*setup.split()))
     db.execute("DELETE FROM purchase; INSERT INTO purchase(customer, cents) VALUES (7, 100)")
     with behind_router(page_server) as router:
@@ -362,7 +350,7 @@ def test_behind_a_router_a_job_charges_the_latest_fee(page_server, db, run):
 
 @pytest.mark.parametrize("fence, setup, language", [
     ("on", "setup.js", "js"),
-    pytest.param("on", "agent.py --setup", "py", marks=pytest.mark.newest)])
+    ("on", "agent.py --setup", "py")])
 def test_behind_a_router_langgraph_loses_no_turn(page_server, run, setup, language):
     assert run(*f"langgraph/{setup}".split()).process.wait(4 * LONGEST) == 0
     with behind_router(page_server) as router:

@@ -15,12 +15,12 @@ from commands import run
 from docs.guide_project import CHORES, PROJECTS, START_UP, blocks, protection
 from docs.node_project import NODE_GUIDES, NodeProject, compile_package, new_package
 from docs.sweeping import check_sweep
-from node_modules import newest_node
+from node_modules import link_frameworks
 from program import LONGEST, wait_until
 from sql_edition import INSTALLER, SqlServer
 from templates import new_database
 
-pytestmark = [pytest.mark.long, pytest.mark.newest]
+pytestmark = pytest.mark.long
 
 EACH_GUIDE = pytest.mark.parametrize("guide", NODE_GUIDES)
 WITH_PRISMA = pytest.mark.parametrize("guide", ["nestjs"])
@@ -62,7 +62,8 @@ def test_the_line_for_each_library_compiles_without_a_cast(tmp_path):
         "import { followOwner } from 'fencedb'", "declare const entities: string[]",
         *(f"import {names}" for names in IMPORTS.values()), *lines.values()]))
 
-    compile_package(new_package(tmp_path), tmp_path)
+    new_package(tmp_path)
+    compile_package(tmp_path)
 
 
 @EACH_GUIDE
@@ -147,12 +148,13 @@ def test_the_unit_test_passes_only_with_the_hook(project, hooked):
 
 def test_the_set_up_keeps_jests_workers_and_tests_apart(tmp_path):
     def jest(*words):
-        return run("timeout", "120", "env", "-C", tmp_path, node, "node_modules/jest/bin/jest.js",
+        return run("timeout", "120", "env", "-C", tmp_path, "node", "node_modules/jest/bin/jest.js",
                    "--no-cache", "--maxWorkers=2", "--testTimeout=60000", *words, env={
                        **os.environ, **server.variables(), "PGUSER": INSTALLER,
                        "DATABASE_URL": "postgresql:///test_shop", "TMPDIR": str(tmp_path)})
 
-    node, guide = newest_node(tmp_path), transcript.TOP / "docs/guide/node.md"
+    link_frameworks(tmp_path)
+    guide = transcript.TOP / "docs/guide/node.md"
     setup = readme_leader.save("fence-setup.cjs", tmp_path, guide)
     timers, = re.findall(r"`(jest\.useFakeTimers.*?)`", guide.read_text(encoding="utf-8"))
     (tmp_path / "package.json").write_text('{"jest": {"transform": {}}}')

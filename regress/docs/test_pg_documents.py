@@ -21,7 +21,6 @@ def test_there_are_documents_with_sessions():
     assert {"python.md", "queues.md"} <= {path.name for path in DOCUMENTS}
 
 
-@pytest.mark.newest(also="debian")
 @pytest.mark.parametrize("document", DOCUMENTS, ids=lambda path: path.name)
 def test_what_is_shown_is_what_is_printed(document, page_server, tmp_path):
     if creates_the_extension(document):

@@ -13,7 +13,7 @@ from pgserver import USER
 from program import LONGEST, wait_until
 from templates import new_database
 
-pytestmark = [pytest.mark.long, pytest.mark.newest]
+pytestmark = pytest.mark.long
 
 SERVERS = {"django": ["gunicorn", "django.core.wsgi:get_wsgi_application()", "--preload",
                       "--bind=127.0.0.1:0"],

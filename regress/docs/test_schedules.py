@@ -88,7 +88,6 @@ def program():
 
 
 def apscheduler():
-    pytest.importorskip("apscheduler", reason="APScheduler is missing; run `scripts/deps drivers`")
     scheduler = re.sub(r"hour=[^,]+", "second='*'", block("# scheduler.py"))
     return program()._replace(files={
         "scheduler.py": "import logging; logging.basicConfig(level='INFO')\n" + scheduler,
@@ -129,8 +128,7 @@ def has_succeeded(host):
 
 @pytest.mark.parametrize("make, fault", [
     pytest.param(make, fault, id=f"{make.__name__}-{fault}",
-                 marks={(crontab, "hangs"): [],
-                        (apscheduler, "fails"): pytest.mark.newest(also="debian")}
+                 marks={(crontab, "hangs"): [], (apscheduler, "fails"): []}
                  .get((make, fault), pytest.mark.long))
     for make in (crontab, program, apscheduler, billing)
     for fault in ("hangs", "fails", "is killed")])

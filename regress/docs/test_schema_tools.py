@@ -1,6 +1,5 @@
 """The files of docs/operations/schema-tools.md, each in a small project of its tool."""
 import contextlib
-import importlib.util
 import os
 import re
 import shutil
@@ -75,11 +74,6 @@ def on(*kinds):
     return pytest.mark.parametrize("project", kinds, indirect=True)
 
 
-def require(*modules):
-    if not all(map(importlib.util.find_spec, modules)):
-        pytest.skip(f"{' or '.join(modules)} is not installed; run `scripts/deps drivers`")
-
-
 def check_rebuilds(project, forwards, backwards):
     def as_owner(sql):
         with contextlib.closing(fenced_file.connect(project.place[1])) as db, db:
@@ -122,7 +116,6 @@ downgrade = upgrade
 """
 
 
-@pytest.mark.newest(also="debian")
 @on("SQLite", "SQL edition", "extension")
 def test_alembics_autogenerate_finds_only_the_users_change_and_a_rebuild_is_repaired(project):
     def alembic(*words):
@@ -139,7 +132,6 @@ def test_alembics_autogenerate_finds_only_the_users_change_and_a_rebuild_is_repa
         script.unlink()
         return found
 
-    require("alembic", "psycopg2")
     url = "sqlite:///shop.db" if project.kind == "SQLite" else "postgresql://"
     project.write("alembic.ini", f"[alembic]\nscript_location = migrations\nsqlalchemy.url = {url}")
     project.write("migrations/script.py.mako", TEMPLATE)
@@ -197,13 +189,11 @@ class Protection(TestCase):
 """
 
 
-@pytest.mark.newest(also="debian")
 @on("SQL edition", "extension")
 def test_djangos_migration_protects_the_database_and_the_test_database(project):
     def manage(*words):
         return project.run(sys.executable, "manage.py", *words)
 
-    require("django", "psycopg2")
     shutil.copytree(variant.TOP / "examples/recipes/django_runs", project.folder,
                     dirs_exist_ok=True)
     project.copy("runs/migrations/0002_protect.py")
@@ -265,7 +255,7 @@ RAILS = {
 def test_rails_loads_protected_databases_from_structure_sql(project):
     if not shutil.which("ruby") or subprocess.call(
             ["ruby", "-e", "gem 'railties'; gem 'activerecord'; gem 'pg'"]):
-        pytest.skip("Rails is not installed; run `scripts/deps drivers`")
+        pytest.skip("Rails is not installed; run `scripts/deps ruby`")
     for name, text in RAILS.items():
         project.write(name, text)
     project.copy("db/migrate/20300101000000_protect_invoices.rb")

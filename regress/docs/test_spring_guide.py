@@ -65,7 +65,7 @@ def follow_prose(main, tests):
 
 
 def follow_guide(shop):
-    pins = (variant.TOP / "regress/newest/java/boot4.xml").read_text()
+    pins = (variant.TOP / "regress/pins/java/boot4.xml").read_text()
     edit(shop / "pom.xml", r"@(\S+)@", lambda name: re.search(f"<{name[1]}>(.*)<", pins)[1])
     edit(shop / "pom.xml", "(?=</dependencies>)", *blocks("spring", "xml"))
     main = shop / "src/main/java"

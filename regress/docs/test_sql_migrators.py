@@ -12,7 +12,7 @@ import transcript
 import variant
 from commands import run
 from databases import answer, code_of, open_database
-from go_programs import newest_program
+from go_programs import go_program
 from pghost import LOOPBACK, free_port
 from program import Program
 from release import LAST
@@ -52,9 +52,9 @@ def managed_server():
 
 @pytest.fixture(scope="module", name="jvm")
 def java_migrators(tmp_path_factory):
-    jars = variant.built("java/lib")
+    jars = variant.built("jvm/tools")
     if not (shutil.which("javac") and jars.exists()):
-        pytest.skip("Flyway and Liquibase are not installed; run `scripts/deps newest-java`")
+        pytest.skip("Flyway and Liquibase are not installed; run `scripts/deps java`")
     assert list(jars.glob("liquibase-core-4.*.jar")), "Liquibase 5 has another licence"
     hosts = tmp_path_factory.mktemp("jvm") / "hosts"
     hosts.write_text(f"{LOOPBACK} localhost {socket.gethostname()}\n")  # no other name resolves
@@ -110,7 +110,7 @@ class Project:
                f"/{self.name}?sslmode=disable{parameters}")
         # The program has the race detector, but these libraries are not its subject.
         status, output = run("env", "GORACE=exitcode=0 atexit_sleep_ms=0",
-                             newest_program("migrators"), tool, self.folder / "migrations", url)
+                             go_program("migrators"), tool, self.folder / "migrations", url)
         if status:
             raise Failed(f"{output[:1000]}\n{output[-1000:]}")
 

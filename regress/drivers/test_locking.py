@@ -20,7 +20,7 @@ import transcript
 from databases import code_of
 from go_programs import application
 from java_programs import java_command, jdbc_url
-from node_modules import generate_prisma, newest_node
+from node_modules import generate_prisma, link_frameworks
 from places import NOT_ON_SQLITE
 from pooler import Pooler
 from program import LONGEST
@@ -56,9 +56,9 @@ def command_of(framework, folder):
         return java_command("Locking", HERE / "Locking.java")
     if framework == "django":
         return [sys.executable, HERE / "with_django.py"]
-    node = newest_node(folder)
-    generate_prisma(node, Path(shutil.copy(HERE / "schema.prisma", folder)))
-    return [node, shutil.copy(HERE / "with_prisma.js", folder)]
+    link_frameworks(folder)
+    generate_prisma(Path(shutil.copy(HERE / "schema.prisma", folder)))
+    return ["node", shutil.copy(HERE / "with_prisma.js", folder)]
 
 
 def variables_of(dsn):
@@ -86,7 +86,6 @@ def request(program, idle=0):
     return program.ask("commit")
 
 
-@pytest.mark.newest
 @pytest.mark.expects_in_log("fence terminated process")
 @pytest.mark.parametrize("framework, engine, route", [
     pytest.param(*one, marks=() if one in IN_GATE else pytest.mark.long) for one in COMBINATIONS])
@@ -126,7 +125,7 @@ def orm_command(orm, folder):
     if orm == "Rails":
         if not shutil.which("ruby") or subprocess.call(
                 ["ruby", "-e", "gem 'railties'; gem 'activerecord'; gem 'pg'"]):
-            pytest.skip("Rails is not installed; run `scripts/deps drivers`")
+            pytest.skip("Rails is not installed; run `scripts/deps ruby`")
         return ["ruby", "-C", folder, shutil.copy(source, folder)]  # Rails writes to its folder.
     if orm == "Hibernate":
         settings = ["spring.datasource.url=${JDBC_URL}", "spring.main.web-application-type=none",
@@ -138,10 +137,10 @@ def orm_command(orm, folder):
         return [application(folder, source.read_text())]
     if source.suffix == ".py":
         return [sys.executable, source]
-    node = newest_node(folder)
+    link_frameworks(folder)
     if orm == "Prisma":
-        generate_prisma(node, Path(shutil.copy(HERE / "schema.prisma", folder)))
-    return [node, shutil.copy(source, folder), orm]
+        generate_prisma(Path(shutil.copy(HERE / "schema.prisma", folder)))
+    return ["node", shutil.copy(source, folder), orm]
 
 
 @pytest.fixture(name="orm_program")
@@ -159,7 +158,6 @@ def increment_beside_a_rival(program, order, database):
     assert program.ask("lock") == "committed"
 
 
-@pytest.mark.newest
 @ON_THE_SQL_EDITION
 @pytest.mark.parametrize("orm", [
     pytest.param(orm, marks=pytest.mark.long if orm == "Hibernate" else ())
@@ -173,7 +171,6 @@ def test_an_orm_loses_an_update_without_the_call_in_the_guide(orm, orm_program, 
 
 
 @pytest.mark.long
-@pytest.mark.newest
 @ON_THE_SQL_EDITION
 @pytest.mark.parametrize("orm", WITHOUT_A_CACHE)
 def test_an_orm_without_a_cache_loses_no_update(orm_program, database, cents):
@@ -198,7 +195,6 @@ def test_rails_repeats_a_call_from_its_cache_unless_exec_query_sends_it(orm_prog
 
 
 @pytest.mark.long
-@pytest.mark.newest
 @NOT_ON_SQLITE
 def test_prisma_asserts_with_the_method_in_the_guide(place, database, cents, start, tmp_path):
     database.rows("""SELECT fence.fence_protect('wallet', 'wallets', '["id"]')""")
@@ -213,10 +209,8 @@ def test_prisma_asserts_with_the_method_in_the_guide(place, database, cents, sta
 
 
 @pytest.mark.long
-@pytest.mark.newest
 @NOT_ON_SQLITE
 def test_sqlalchemy_protects_with_the_casts_in_the_guide(database, cents):
-    # Debian's SQLAlchemy, which also collects this file, has no dialect for psycopg 3.
     from sqlalchemy import cast, create_engine, func, select
     from sqlalchemy.dialects.postgresql import JSONB, REGCLASS
     from sqlalchemy.exc import ProgrammingError

@@ -4,7 +4,6 @@ Each acquires key 42, updates its protected row, appends its argument and commit
 releases the key, and prints the refusal that follows and the entry. On the PostgreSQL extension it
 also gets a holder as an argument, for which it takes a record lock in autocommit."""
 import contextlib
-import importlib.util
 import json
 import os
 import re
@@ -16,7 +15,7 @@ import pytest
 import variant
 from commands import succeed
 from databases import answer, code_of, open_database
-from jars import jar
+from java_programs import jar
 from log_file import new_writer
 from node_modules import node_path
 from pghost import LOOPBACK, free_port
@@ -29,10 +28,7 @@ HERE = Path(__file__).resolve().parent
 TEXT = r'{"path": "C:\\café", "quote": "\"it' "'" r's\"\n"}'
 
 
-def python(module, *more, program=None):
-    for name in module, *more:
-        if not importlib.util.find_spec(name):
-            pytest.skip(f"{name} is not installed; run `scripts/deps drivers`")
+def python(module, program=None):
     return [sys.executable, HERE / (program or f"programs/with_{module}.py")]
 
 
@@ -45,7 +41,7 @@ def node(program):
 
 
 POSTGRESQL = {"psycopg3": lambda: python("psycopg"), "psycopg2": lambda: python("psycopg2"),
-              "sqlalchemy": lambda: python("sqlalchemy", "psycopg2"),
+              "sqlalchemy": lambda: python("sqlalchemy"),
               "asyncpg": lambda: python("asyncpg"), "jdbc": jdbc,
               "node-postgres": lambda: node("with_node_postgres.js")}
 SQLITE = {"python": lambda: python("sqlite3"),
@@ -53,10 +49,7 @@ SQLITE = {"python": lambda: python("sqlite3"),
 
 
 def each(drivers):
-    """Node's drivers come from npm, so they have no second set."""
-    return pytest.mark.parametrize("driver", [
-        name if name in ("node-postgres", "better-sqlite3")
-        else pytest.param(name, marks=pytest.mark.newest(also="debian")) for name in drivers])
+    return pytest.mark.parametrize("driver", drivers)
 
 
 def make_accounts(database):

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from commands import run, succeed
 from fenced_file import EXTENSION, OWNER, connect
-from jars import jar
+from java_programs import jar
 from node_modules import link_modules
 
 REFUSED = f"SELECT fence_assert('jobs', 7, 1, '{OWNER}')"
@@ -19,17 +19,14 @@ def fenced(tmp_path):
         yield db
 
 
-@pytest.mark.newest(also="debian")
 def test_apsw_stores_the_block_after_a_refused_one(db, tmp_path):
     """In its own process, because the APSW of PyPI has another copy of SQLite than this one."""
-    pytest.importorskip("apsw", reason="apsw is not installed; run `scripts/deps drivers`")
     output = succeed(sys.executable, Path(__file__).with_name("with_apsw.py"),
                      tmp_path / "app.db", EXTENSION, REFUSED)
     assert output.split() == ["ZF003", "ZF009"]
     assert db.execute("SELECT * FROM note").fetchall() == [("later",)] * 2
 
 
-@pytest.mark.newest(also="debian")
 def test_jdbc_lists_columns_once_fence_is_loaded_and_needs_begin_after_zf009(db, tmp_path):
     output = succeed("java", "-cp", jar("sqlite-jdbc"), Path(__file__).with_name("SqliteJdbc.java"),
                      tmp_path / "app.db", EXTENSION, REFUSED)

@@ -43,7 +43,7 @@ class Pip:
     def __init__(self, folder, inside=()):
         python = folder / "venv/bin/python"
         # A bare root has the same Python, but no way to PyPI.
-        run("/usr/bin/python3", "-m", "venv", "venv", cwd=folder)
+        run("python3", "-m", "venv", "venv", cwd=folder)
         run(python, "-m", "pip", "install", "psycopg[binary]", cwd=folder)
         self.install = [*inside, python, "-m", "pip", "install", "--no-cache-dir"]
         self.run = [*inside, python]

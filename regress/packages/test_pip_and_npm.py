@@ -161,7 +161,7 @@ def test_a_failed_compilation_warns_and_serves_postgresql(tool, folder, git_url,
 
 def test_a_vendored_package_installs_on_another_machine(folder, git_url):
     lines = re.search(r"export.*\nmkdir[^`]*", (TOP / "docs/operations/install.md").read_text())[0]
-    script = f"""/usr/bin/python3 -m venv venv && . venv/bin/activate
+    script = f"""python3 -m venv venv && . venv/bin/activate
         mkdir laptop && cd laptop && echo {{}} > package.json
         {lines.replace("git+file:///path/to/fence", git_url)}
         rm -rf node_modules ../source.git && mv ../laptop ../ci && pip uninstall -y fencedb

@@ -8,7 +8,6 @@ import zipfile
 from xml.etree import ElementTree
 
 import pytest
-from go_programs import DEBIANS_GO
 from packages.installers import TARBALL, VERSION, run, tool
 from pgserver import TOP
 
@@ -191,7 +190,7 @@ def test_maven_builds_and_signs_what_central_requires(trial, gpg, folder):
 @pytest.mark.parametrize("path", [MODULE, "fencedb"], ids=["new", "released"])
 def test_a_go_program_imports_the_module_by_either_path(trial, folder, path):
     def go(*arguments, cwd=folder):
-        return run(DEBIANS_GO / "go", *arguments, cwd=cwd, GOPROXY="off", GOROOT="")
+        return run("go", *arguments, cwd=cwd, GOPROXY="off")
 
     module = trial / "client/go"
     assert go("list", "-m", cwd=module) == f"{MODULE}\n"

@@ -82,7 +82,6 @@ def test_an_upgrade_is_enough_for_a_table_that_0_4_0_has_protected(sql_server):
         assert after(database, f"{FIRST}; {REPLACE_STATE['swap']}", STEAL) == "ZF005"
 
 
-@pytest.mark.newest(also="debian")
 def test_a_django_migration_that_alters_three_fields(database):
     pytest.importorskip("django")
     database.execute(INSTALLER, FIRST)

@@ -31,7 +31,7 @@ class Fleet:
         self.late_statuses = None  # what they changed of the status
 
     def start(self, number):
-        return Program(["/usr/bin/python3", WORKER, number, json.dumps(self.place),
+        return Program(["python3", WORKER, number, json.dumps(self.place),
                         json.dumps(self.keys)], self.folder / f"worker{number}", takes_orders=True)
 
     def close(self):

@@ -1,5 +1,5 @@
 """The Scene of regress/pg on the SQL edition, where every session is the application's."""
-from typing import Any, Optional
+from typing import Any
 
 import psycopg
 import pytest
@@ -66,7 +66,7 @@ class AppScene(Scene):
         return text.replace("{owner}", f"'n', '{self.key}', {epoch}, '{owner(epoch)}'") \
                    .replace("{key}", f"'{self.key}'").replace("{writer}", f"'{owner(epoch)}'")
 
-    def run(self, by: Any, *statements: str, epoch: int = 1) -> Optional[str]:
+    def run(self, by: Any, *statements: str, epoch: int = 1) -> str | None:
         """The code of the first error, or None."""
         try:
             for statement in statements:

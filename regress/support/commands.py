@@ -3,14 +3,13 @@ import os
 import shlex
 import subprocess
 from pathlib import Path
-from typing import Optional
 
 from pgserver import TOP
 
 BUILD = os.environ.get("BUILD", "build")
 
 
-def run(*command: str | Path, env: Optional[dict[str, str]] = None) -> tuple[int, str]:
+def run(*command: str | Path, env: dict[str, str] | None = None) -> tuple[int, str]:
     """Returns the exit status, and what was printed on both streams."""
     done = subprocess.run(command, cwd=TOP, env=env, stdin=subprocess.DEVNULL, text=True,
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace",
@@ -18,7 +17,7 @@ def run(*command: str | Path, env: Optional[dict[str, str]] = None) -> tuple[int
     return done.returncode, done.stdout
 
 
-def succeed(*command: str | Path, env: Optional[dict[str, str]] = None) -> str:
+def succeed(*command: str | Path, env: dict[str, str] | None = None) -> str:
     """Returns the output. Fails the test, showing it, unless the exit status is 0."""
     status, output = run(*command, env=env)
     assert status == 0, f"exit status {status}\n{output[-10000:]}"

@@ -92,6 +92,14 @@ build_root() {
   mount -t devpts -o newinstance,ptmxmode=0666,mode=620 devpts "$root/dev/pts"
 }
 
+# The Python that the client and the tests need, as python3.X on PATH. Debian's is older.
+add_python() {
+  local version
+  version=$(cat "$top/.python-version")
+  micromamba create -q -y -p "$root/opt/python" --relocate-prefix /opt/python -c conda-forge "python=$version"
+  ln -s "/opt/python/bin/python$version" "$root/usr/local/bin"
+}
+
 # as USER COMMAND: in the empty Debian, with a clean environment.
 as() {
   local user=$1 home

@@ -1,9 +1,9 @@
 """Tells which tests `.ci/run` runs, for the tests that require it to run certain others."""
 import sys
 import tempfile
+from collections.abc import Iterable
 from fnmatch import fnmatchcase
 from pathlib import Path
-from typing import Iterable
 
 from commands import make_variable, succeed
 

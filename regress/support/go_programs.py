@@ -1,5 +1,6 @@
-"""Builds the Go programs of the tests with scripts/go, in either set of libraries."""
+"""Builds the Go programs of the tests with scripts/go."""
 import functools
+import json
 import shutil
 from pathlib import Path
 
@@ -7,46 +8,49 @@ import pytest
 import variant
 from commands import run
 
-DEBIANS_GO = Path("/usr/lib/go/bin")
 TESTS = variant.TOP / "regress/client/go"
+# The flags of each build. `make check` has time only for "pq", which leaves out the large drivers.
+BUILDS = {"race": ["-race"], "pq": ["-tags=only_pq"], "pgx4": ["-tags=pgx4,libsqlite3"]}
 
 
-def go(*arguments: str | Path) -> str:
-    """What scripts/go prints, or a skip if its set of libraries is not installed."""
-    status, output = run(variant.TOP / "scripts/go", *arguments)
+def go(*arguments: str | Path, module: Path = TESTS) -> str:
+    """What Go prints in that folder, or a skip if Go or a module is not installed."""
+    status, output = run(variant.TOP / "scripts/go", "-C", module, *arguments)
     if status == 77:
         pytest.skip(output)
     if status and "disabled by GOPROXY=off" in output:
-        pytest.skip(f"a Go module is not installed; run scripts/deps newest-go\n{output}")
+        pytest.skip(f"a Go module is not installed; run scripts/deps go\n{output}")
     assert status == 0, output
     return output
 
 
-def newest_go(*arguments: str | Path, module: Path = TESTS) -> str:
-    """Runs the newest Go in that folder. Other test processes wait, and then use its cache."""
-    with variant.locked("go-newest-cache"):
-        return go("newest", "-C", module, *arguments)
+def compile_with(build: str, command: str, *arguments: str | Path, module: Path = TESTS) -> str:
+    """Runs a command of Go with the flags of a build. Other test processes wait, and then use
+    its cache."""
+    with variant.locked(f"go/{build}"):
+        return go(command, *BUILDS[build], *arguments, module=module)
+
+
+def mutation() -> list[str]:
+    """The flags that put the copy of patched_client.py in the client's place, if there is one."""
+    copy: Path = variant.built("go-mutant")
+    if not copy.is_dir():
+        return []
+    (copy / "overlay.json").write_text(json.dumps({"Replace": {
+        str(variant.TOP / "client/go" / file.name): str(file) for file in copy.glob("*.go")}}))
+    return [f"-overlay={copy}/overlay.json"]
 
 
 @functools.cache
-def go_program(folder: str, name: str, *command: str) -> Path:
-    """Builds regress/client/go/FOLDER with Debian's Go and drivers."""
-    program: Path = variant.built(f"go/bin/{name}")
-    with variant.locked("go"):
-        go(*command, "-o", program, f"./regress/client/go/{folder}")
+def go_program(folder: str, build: str = "race", tests: bool = False) -> Path:
+    """Builds regress/client/go/FOLDER, or with `tests` the program that runs its tests."""
+    program: Path = variant.built(f"go/{build}/{folder}")
+    command, *flags = ("test", "-c", "-vet=off") if tests else ("build",)
+    compile_with(build, command, *flags, *mutation(), "-o", program, f"./{folder}")
     return program
 
 
-@functools.cache
-def newest_program(folder: str, *command: str) -> Path:
-    """Builds regress/client/go/FOLDER with the newest Go and modules, and the race detector.
-    `command` is "build" if none is given; "test", "-c" builds the folder's tests."""
-    program: Path = variant.built(f"go/newest/{folder}")
-    newest_go(*(command or ["build"]), "-o", program, f"./{folder}")
-    return program
-
-
-def application(folder: Path, source: str) -> Path:
+def application(folder: Path, source: str, build: str = "race") -> Path:
     """Builds a main package in a module of its own, which has the pinned modules, and gets
     fencedb by the command in the guide."""
     guide = (variant.TOP / "docs/guide/go.md").read_text(encoding="utf-8")
@@ -56,6 +60,6 @@ def application(folder: Path, source: str) -> Path:
     (folder / "main.go").write_text(source)
     edit = [word.replace("/path/to/fence", str(variant.TOP)) for word in command.split()[1:]]
     for words in "mod edit -module app -droprequire fencedb -dropreplace fencedb".split(), edit:
-        go("newest", "-C", folder, *words)
-    newest_go("build", module=folder)
+        go(*words, module=folder)
+    compile_with(build, "build", module=folder)
     return folder / "app"

@@ -12,8 +12,9 @@ import os
 import re
 import subprocess
 import tempfile
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any, Iterator, Optional
+from typing import Any
 
 import pytest
 from commands import BUILD
@@ -115,7 +116,7 @@ class Case(pytest.Item):
         return self.path, 0, self.name
 
 
-def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> Optional[pytest.File]:
+def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.File | None:
     suite = file_path.relative_to(parent.config.rootpath).parts[0]
     if suite in SUITES and file_path.suffix == ".cc" and "\nTEST" in file_path.read_text():
         source: Source = Source.from_parent(parent, path=file_path)

@@ -1,5 +1,5 @@
 """Either edition, of this version or of a release, in an empty database of a SqlServer."""
-from typing import Any, Optional
+from typing import Any
 
 from pgserver import USER
 from release import create_extension
@@ -16,7 +16,7 @@ class Installation:
             cursor = db.execute(sql)
             return cursor.description and cursor.fetchall()
 
-    def install(self, version: Optional[str] = None) -> None:
+    def install(self, version: str | None = None) -> None:
         if self.edition == "extension":
             self.run(USER, create_extension(self.server, version))
         else:

@@ -4,8 +4,8 @@ It uses javac, because Maven takes several times as long. docs/test_spring_guide
 import functools
 import hashlib
 import shutil
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Sequence
 from urllib.parse import urlencode
 
 import pytest
@@ -26,9 +26,9 @@ def installed(name: str) -> Path:
     return folder
 
 
-def jdk_tool(name: str, libraries: str) -> str:
-    """Boot 4 runs on the newest JDK, and all else on the system's."""
-    return str(installed("jdk") / "bin" / name) if libraries == "boot4" else name
+def jar(name: str) -> Path:
+    """A JDBC driver, by the name of its artifact."""
+    return next(installed("tools").glob(f"{name}-[0-9]*.jar"))
 
 
 def class_path(libraries: str, *first: Path) -> str:
@@ -41,7 +41,7 @@ def compiled(sources: tuple[Path, ...], libraries: str, *needed: Path) -> Path:
     files = sorted(file for path in sources
                    for file in (path.rglob("*.java") if path.is_dir() else [path]))
     # `path` warns of jars that other jars' manifests name, and `classfile` of their annotations.
-    command = [jdk_tool("javac", libraries), *(f"-J{flag}" for flag in QUICK_START), "-g",
+    command = ["javac", *(f"-J{flag}" for flag in QUICK_START), "-g",
                "-parameters", "-proc:none", "-encoding", "UTF-8", "-Xlint:all,-path,-classfile",
                "-Werror", "-cp", class_path(libraries, *needed), *map(str, files)]
     inputs = hashlib.sha256(repr([command, *map(Path.read_bytes, files)]).encode())
@@ -75,13 +75,13 @@ def java_command(main: str, *sources: Path, libraries: str = "jdbc",
     client = built_client(libraries) if with_client else ()
     folders = compiled(sources, libraries, *client), *filter(Path.is_dir, sources), *client
     sockets = installed("jdbc").glob("junixsocket-*.jar")
-    return [jdk_tool("java", libraries), *QUICK_START, "--enable-native-access=ALL-UNNAMED",
+    return ["java", *QUICK_START, "--enable-native-access=ALL-UNNAMED",
             *options, "-cp", class_path(libraries, *folders, *sockets), main]
 
 
 def jdbc_url(dsn: str) -> str:
     """The one host, database, user and password of a connection string or URL of libpq."""
-    parts = conninfo_to_dict(dsn)
+    parts = {name: str(value) for name, value in conninfo_to_dict(dsn).items()}
     host, port = parts["host"], parts["port"]
     query = {name: parts[name] for name in ("user", "password") if name in parts}
     if host.startswith("/"):

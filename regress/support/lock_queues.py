@@ -1,7 +1,8 @@
 """A database of either edition, in which an administrator's call waits for other sessions."""
 import contextlib
 import subprocess
-from typing import Any, Iterator, Optional
+from collections.abc import Iterator
+from typing import Any
 
 import pytest
 from installation import Installation
@@ -71,7 +72,7 @@ class Database(Installation):
 
 
 @contextlib.contextmanager
-def installed(server: SqlServer, edition: str, version: Optional[str] = None) -> Iterator[Database]:
+def installed(server: SqlServer, edition: str, version: str | None = None) -> Iterator[Database]:
     """A new database with that release, or else with this version. The server must have the
     extension's files."""
     with contextlib.ExitStack() as exits, server.database(install=False) as name:

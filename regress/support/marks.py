@@ -4,9 +4,10 @@ A part of the gate is named after the build on which it runs. What `make check-a
 build is the part `long-BUILD`. ../suites.mk prepares each build, and selects with --part."""
 import os
 import re
+from collections.abc import Generator
 from fnmatch import fnmatch
 from pathlib import Path
-from typing import Any, Generator, Optional
+from typing import Any
 
 import pytest
 
@@ -15,7 +16,7 @@ MARKS = (
     "long(part=None, but=None): only `make check-all` runs it",
     "spare: no part runs it, but a mutant may, and so does pytest if it is given no part",
     "every_build: also with assertions, and on PostgreSQL 18",
-    "newest(also=None): on the newest libraries; check-all repeats it on 'debian' or 'oldest'",
+    "also_oldest: check-all repeats it on the oldest frameworks that the hooks support",
     # The other marks describe a test.
     "lint: a linter or a type checker",
     "minimal: a scene that every client must pass",
@@ -43,9 +44,8 @@ ON_ONE_SERVER = ("conformance/differential/*[[-]long[]-]", "conformance/*[[-]sql
                  "conformance/shard/*_in_utf_16_", "pg/diagnose/*::test_sqlite_")
 # These parts read only the files that name their marks. Collecting all would take each worker
 # 12 s, and the other builds lack some of what the other files import.
-WORDS = {"quick": r"\bquick\b", "mutants": "mutants", "pg19": "pg19",
-         **dict.fromkeys(("asserts", "pg18"), "every_build|needs_server"),
-         **dict.fromkeys(("newest", "oldest"), r"mark\.newest")}
+WORDS = {"quick": r"\bquick\b", "mutants": "mutants", "pg19": "pg19", "oldest": "also_oldest",
+         **dict.fromkeys(("asserts", "pg18"), "every_build|needs_server")}
 SUITES = Path(__file__).parents[1]
 
 
@@ -71,11 +71,8 @@ def builds_of(item: pytest.Item) -> tuple[set[str], set[str]]:
     without_asserts = mark("sql_edition") or mark("plain_build") or name.startswith("portable/")
     servers = {"pg18"} if without_asserts else {"pg18", "asserts"}
     repeats = servers if is_repeated_on_other_servers(name) else set()
-    if newest := mark("newest"):
-        # The other servers run with Debian's libraries.
-        older: dict[Optional[str], set[str]] = {
-            None: set(), "debian": {"main", *repeats}, "oldest": {"oldest"}}
-        return {"newest"}, older[newest.kwargs.get("also")]
+    if mark("also_oldest"):
+        return {"main"}, {"oldest"}
     return ({"main", *servers}, set()) if mark("every_build") else ({"main"}, repeats)
 
 
@@ -118,7 +115,7 @@ def pytest_configure(config: pytest.Config) -> None:
         config.addinivalue_line("markers", mark)
 
 
-def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> Optional[bool]:
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     if not config.option.part:
         return None
     return not any(may_hold(path, part) for path in (collection_path, *collection_path.rglob("*"))
@@ -126,8 +123,8 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> Optio
                    for part in config.option.part) or None
 
 
-@pytest.hookimpl(hookwrapper=True)  # type: ignore[misc]  # Debian's pluggy has no types
-def pytest_pycollect_makeitem(name: str) -> Generator[None, Any, None]:
+@pytest.hookimpl(hookwrapper=True)
+def pytest_pycollect_makeitem(name: str) -> Generator[None, Any]:
     """Otherwise a renamed parameter would take a whole test out of the gate, unnoticed."""
     made = (yield).get_result()
     spared = [(mark.kwargs["but"], item) for item in (made if isinstance(made, list) else [])

@@ -1,5 +1,5 @@
 """Claims and appends on PostgreSQL, as calls and as statements in the namespace 'n'."""
-from typing import Any, Optional
+from typing import Any
 
 from psycopg import Connection
 
@@ -18,8 +18,8 @@ def claim(db: Connection[Any], namespace: str, key: str, epoch: int, writer: str
                       (namespace, key, epoch, writer)).fetchall()[0][0]
 
 
-def append(db: Connection[Any], namespace: str, key: str, epoch: Optional[int],
-           writer: Optional[str], idx: int, payload: bytes) -> Any:
+def append(db: Connection[Any], namespace: str, key: str, epoch: int | None,
+           writer: str | None, idx: int, payload: bytes) -> Any:
     return db.execute("SELECT fence.fenced_append(%s, %s, %s, %s, %s, %s)",
                       (namespace, key, epoch, writer, idx, payload)).fetchall()[0][0]
 

@@ -4,8 +4,9 @@ A member is `Type.member` in every language, and a parameter is `function(parame
 import inspect
 import json
 import re
+from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import Any, Iterable, Iterator, Optional
+from typing import Any
 
 from commands import succeed
 from go_programs import go
@@ -123,9 +124,9 @@ def declared(node: dict[str, Any], prefix: str = "") -> Iterator[str]:
                 yield prefix + name
 
 
-def of_cpp(headers: Optional[list[str]] = None) -> set[str]:
+def of_cpp(headers: list[str] | None = None) -> set[str]:
     paths = [HEADERS / f"{name}.h" for name in headers] if headers else HEADERS.glob("*.h")
-    dump = succeed("clang++", "-std=c++17", "-fsyntax-only", f"-I{HEADERS.parent}",
+    dump = succeed("clang++-22", "-std=c++23", "-fsyntax-only", f"-I{HEADERS.parent}",
                    *(f"--include={path}" for path in paths), "-Xclang", "-ast-dump=json",
                    "-Xclang", "-ast-dump-filter=fence", "-xc++", "/dev/null")
     trees = json.loads("[" + dump.replace("\n}\n{", "\n},{") + "]")

@@ -1,8 +1,9 @@
 """Saves the manual's programs, and takes a leader through a pause, a takeover and a SIGTERM."""
 import re
 import signal
+from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Callable
+from typing import Any
 
 import transcript
 from manual import statements
@@ -28,10 +29,9 @@ with session.join("mail", 4, work) as fleet:
 
 def source_of(name: str, page: Path) -> str:
     """The block that begins with this file name in a comment."""
-    source: str
     source, = (body for _, body in transcript.BLOCK.findall(page.read_text(encoding="utf-8"))
                if body.split()[:2] in (["#", name], ["//", name]))
-    return source
+    return str(source)
 
 
 def save(name: str, folder: Path, page: Path | None = None) -> Path:

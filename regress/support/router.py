@@ -39,7 +39,7 @@ class Router:
         self.started, self.read_up_to = contextlib.ExitStack(), 0
         self.log = self.folder / "pgpool.log"
 
-    def __enter__(self) -> "Router":
+    def __enter__(self) -> Router:
         if not PROGRAM:
             pytest.skip("pgpool is not installed; run `scripts/deps router`")
         with contextlib.ExitStack() as started:

@@ -3,7 +3,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from xdist.scheduler import LoadFileScheduling  # type: ignore[import]
+from xdist.scheduler import LoadFileScheduling  # type: ignore[import-untyped]
 
 # Each would keep one worker busy long after the others have ended. Its tests share nothing costly.
 SHARED_OUT = ("matrix/test_extension.py", "matrix/test_sql_edition.py")
@@ -16,7 +16,7 @@ def mostly_waits(path: Path) -> bool:
     return path.match("client/scenes/*") or path.match("client/*.cc")
 
 
-@pytest.hookimpl(trylast=True)  # type: ignore[misc]  # Debian's pluggy has no types
+@pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Spreads the files and cases that mostly wait among the first two thirds of the others."""
     paths, places = dict.fromkeys(item.path for item in items), {}

@@ -10,8 +10,9 @@ import re
 import shutil
 import tempfile
 from collections import deque
+from collections.abc import Generator, Iterator
 from pathlib import Path
-from typing import Any, Generator, Iterator
+from typing import Any
 
 import pytest
 from pgserver import LOG_FOLDER_VARIABLE
@@ -65,8 +66,8 @@ def pytest_configure(config: pytest.Config) -> None:
     config.add_cleanup(lambda: shutil.rmtree(logs.folder))
 
 
-@pytest.hookimpl(hookwrapper=True)  # type: ignore[misc]  # Debian's pluggy has no types
-def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any]:
     report = (yield).get_result()
     marks = item.iter_markers("expects_in_log")
     expected = [*AFTER_A_CRASH, ALREADY_GONE, BUSY_MACHINE,

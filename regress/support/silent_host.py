@@ -12,7 +12,7 @@ import ctypes
 import socket
 import struct
 import threading
-from typing import Any, Optional
+from typing import Any
 
 from pghost import LOOPBACK
 from proxy import in_background
@@ -30,7 +30,7 @@ def drop_packets(end: socket.socket) -> None:
 class SilentHost:
     """`port` is that of a replica of the server, to forward to that instead."""
 
-    def __init__(self, server: Any, port: Optional[str] = None) -> None:
+    def __init__(self, server: Any, port: str | None = None) -> None:
         self.server, self.target_port = server, port or server.port
         self.listener = socket.create_server((LOOPBACK, 0))
         self.listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -40,7 +40,7 @@ class SilentHost:
         self.silent, self.lock = False, threading.Lock()
         self.acceptor = threading.Thread(target=self.accept, daemon=True)
 
-    def __enter__(self) -> "SilentHost":
+    def __enter__(self) -> SilentHost:
         self.acceptor.start()
         return self
 

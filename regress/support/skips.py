@@ -1,7 +1,8 @@
 """Skips a part that cannot run here. In CI a skip is a failure, because scripts/deps has missed
 something."""
 import os
-from typing import Any, Generator
+from collections.abc import Generator
+from typing import Any
 
 import pytest
 
@@ -20,8 +21,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
             item.add_marker(pytest.mark.skip(reason=reason))
 
 
-@pytest.hookimpl(hookwrapper=True)  # type: ignore[misc]  # Debian's pluggy has no types
-def pytest_runtest_makereport() -> Generator[None, Any, None]:
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport() -> Generator[None, Any]:
     report = (yield).get_result()
     reason = report.longrepr[2] if report.skipped and not hasattr(report, "wasxfail") else ""
     if reason and os.environ.get("CI") and not any(words in reason for words in MAY_SKIP):

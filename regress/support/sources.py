@@ -1,5 +1,6 @@
 """Finds the project's files, without git, so that the checks also work in the source archive."""
 import os
+import re
 import subprocess
 from pathlib import Path
 
@@ -12,7 +13,7 @@ def files(*suffixes: str) -> list[str]:
     for folder, folders, names in os.walk(TOP):
         folders[:] = set(folders) - {".git", "build", "node_modules"}
         for path in (Path(folder, name) for name in names):
-            script = not path.suffix and path.read_bytes().startswith(b"#!/usr/bin/python3")
+            script = not path.suffix and re.match(rb"#!.*python3", path.read_bytes())
             if (".py" if script else path.suffix) in suffixes and not path.is_symlink():
                 found.append(str(path.relative_to(TOP)))
     return sorted(found)

@@ -8,8 +8,9 @@ import gzip
 import itertools
 import os
 import re
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any, Iterator
+from typing import Any
 
 from pghost import ServerError
 from pgserver import DATABASE, TOP, Server

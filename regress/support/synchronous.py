@@ -2,8 +2,9 @@
 import contextlib
 import os
 import signal
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any, Iterator, Optional
+from typing import Any
 
 import psycopg
 import psycopg.sql
@@ -24,7 +25,7 @@ class Pair(contextlib.ExitStack):
         super().__init__()
         self.kind, self.options = kind, options
 
-    def __enter__(self) -> "Pair":
+    def __enter__(self) -> Pair:
         with contextlib.ExitStack() as undo:
             undo.push(self)
             self.primary = self.enter_context(self.kind(**self.options))
@@ -95,7 +96,7 @@ class Pair(contextlib.ExitStack):
         return self.ask("SELECT ARRAY(SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
                         " AND backend_type <> 'autovacuum worker')")
 
-    def end_wait(self, how: str = "cancel", of: Optional[int] = None) -> None:
+    def end_wait(self, how: str = "cancel", of: int | None = None) -> None:
         """Waits until a commit, or that of this process, waits for the standby, and then until it
         no longer does."""
         pid = wait_until(lambda: [one for one in self.waiters() if of in (None, one)])[0]

@@ -3,7 +3,7 @@
 Tests of installation and of lineage install Fence themselves: a copy has been adopted."""
 import contextlib
 import uuid
-from typing import Iterator
+from collections.abc import Iterator
 
 from pgserver import DATABASE, Server
 from release import create_extension

@@ -1,6 +1,7 @@
 """Rules for the tree itself: layout, format, lint, and what the built libraries export."""
 import re
 import shutil
+import sys
 from collections import Counter
 from pathlib import Path
 
@@ -21,9 +22,9 @@ EXCEPTIONS = {("sqlite_ext/engine/connection.h", "sqlite_ext/txn/application_wri
 TREES = ("core", "pg_ext", "sqlite_ext")
 SOURCES = [path for path in sources.files(".cc", ".h") if path.split("/")[0] in TREES]
 
-FLAKE8 = ["/usr/bin/python3", "-m", "flake8", "--isolated", "--max-line-length=100"]
+FLAKE8 = [sys.executable, "-m", "flake8", "--isolated", "--max-line-length=100"]
 # Modules of 0.1.0 have no annotations: they are read for their names, and not judged.
-MYPY = ["env", "MYPYPATH=scripts:regress/support", "/usr/bin/python3", "-m", "mypy", "--strict",
+MYPY = ["env", "MYPYPATH=scripts:regress/support", sys.executable, "-m", "mypy", "--strict",
         "--allow-untyped-calls", "--follow-imports=silent", "--scripts-are-modules",
         f"--cache-dir={BUILD}/mypy"]
 

@@ -36,7 +36,8 @@ def test_a_bad_pg_config_is_an_error_before_anything_is_compiled(program, tmp_pa
     ("pg", "pg_config", "postgresql-server-dev")])
 def test_without_apt_it_uses_what_is_there_or_names_what_is_missing(wanted, lacking, named,
                                                                     tmp_path):
-    tools = "clang dirname g++ git ls make pg_config pgbouncer pkg-config sed sqlite3 tail".split()
+    tools = ("clang-22 dirname g++ git ls make pg_config pgbouncer pkg-config sed sqlite3"
+             " tail").split()
     paths = {name: shutil.which(name, path="/usr/bin:/usr/sbin") for name in tools}
     for name, path in {**paths, "python3": sys.executable}.items():
         if name != lacking:

@@ -49,7 +49,7 @@ def test_new_code_elsewhere():
     tidy.check(tests, ["--config-file=regress/.clang-tidy", f"--header-filter={'|'.join(tests)}"],
                flags)
     for path in sorted(set(paths) - set(tests)):
-        succeed("clang-tidy", "--quiet", "--header-filter=^$", path, "--", *flags)
+        succeed("clang-tidy-22", "--quiet", "--header-filter=^$", path, "--", *flags)
 
 
 @pytest.mark.parametrize("fault, check", [

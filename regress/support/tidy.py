@@ -2,13 +2,14 @@
 files are joined into one source where they compile together."""
 import re
 import tempfile
-from typing import Iterator
+from collections.abc import Iterator
 
 from commands import BUILD, run, succeed
 from pgserver import TOP
 
 # The checks of these look only at the file that clang-tidy was given.
 NEEDS_OWN_RUN = re.compile(r"^\s*(using [\w:]+;|namespace \w+ =|# *if)", re.M)
+SYNTAX_ONLY = ["clang++-22", "-fsyntax-only", "-ferror-limit=0"]
 
 
 def run_joined(paths: list[str], command: list[str], flags: list[str]) -> tuple[int, str]:
@@ -21,7 +22,7 @@ def run_joined(paths: list[str], command: list[str], flags: list[str]) -> tuple[
 def compiling_with_the_first(paths: list[str], flags: list[str]) -> list[str]:
     """Two files may use the same private name."""
     while len(paths) > 1:
-        status, output = run_joined(paths, ["clang++", "-fsyntax-only", "-ferror-limit=0"], flags)
+        status, output = run_joined(paths, SYNTAX_ONLY, flags)
         if status == 0:
             break
         clashing = set(re.findall(r"^(?:\./)?(\S+):\d+:\d+: error:", output, re.M)) & set(paths[1:])
@@ -39,7 +40,7 @@ def batches(paths: list[str], flags: list[str]) -> Iterator[list[str]]:
 def check(paths: list[str], options: list[str], flags: list[str]) -> None:
     """Joining can cause a finding, such as a repeated declaration, so each file of a batch with a
     finding is checked alone."""
-    command = ["clang-tidy", "--quiet", *options]
+    command = ["clang-tidy-22", "--quiet", *options]
     alone = [path for path in paths if NEEDS_OWN_RUN.search((TOP / path).read_text())]
     for batch in batches([path for path in paths if path not in alone], flags):
         status, output = run_joined(batch, command, ["--", *flags])

@@ -12,8 +12,9 @@ import signal
 import sys
 import time
 from collections import Counter
+from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import Any, Callable, Iterable, NamedTuple, Optional
+from typing import Any, NamedTuple
 
 import psycopg
 from databases import ERRORS, code_in, is_sql_edition, open_database
@@ -129,7 +130,7 @@ class Crew(contextlib.ExitStack):
     attributes of each worker."""
 
     def __init__(self, place: Any, folder: Path, roles: Iterable[type[Worker]],
-                 faults: Optional[dict[Fault, float]] = None, tolerated: Iterable[str] = (),
+                 faults: dict[Fault, float] | None = None, tolerated: Iterable[str] = (),
                  **options: Any) -> None:
         super().__init__()
         self.place, self.folder, self.faults, self.options = place, folder, faults or {}, options
@@ -195,7 +196,7 @@ class Crew(contextlib.ExitStack):
         member.order(f"stop {point}")
         member.wait_until_stopped()
 
-    def notes(self, what: Optional[str] = None, since: float = 0) -> list[Note]:
+    def notes(self, what: str | None = None, since: float = 0) -> list[Note]:
         """Each worker's are in order."""
         for member in self.members:
             assert not member.process.poll(), member.said()[-2000:]

@@ -13,7 +13,7 @@ import (
 	"sync"
 
 	"fencedb"
-	_ "github.com/jackc/pgx/v4/stdlib"
+	_ "github.com/jackc/pgx/v5/stdlib"
 )
 
 var (

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"fencedb"
-	_ "github.com/jackc/pgx/v4/stdlib"
+	_ "github.com/jackc/pgx/v5/stdlib"
 )
 
 var (

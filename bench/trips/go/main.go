@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"fencedb"
-	_ "github.com/jackc/pgx/v4/stdlib"
+	_ "github.com/jackc/pgx/v5/stdlib"
 )
 
 const insert = "INSERT INTO trip VALUES ($1)"

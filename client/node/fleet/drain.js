@@ -52,7 +52,7 @@ class Drain {
     // If every start counted, a stream of admissions that all hang would keep the shard.
     if (this.#users++ === 0) stallWatch.note();
     stallWatch.idle = false;
-    const { installed } = hooks;  // on Node 20, a block slows every promise
+    const { installed } = hooks;  // Without a hook, nothing would read the block.
     if (!installed) Drain.withoutBlock += 1;
     try {
       return await (installed ? this.#shard.use(work) : work(this.#shard));

@@ -1,21 +1,18 @@
 """Checks and converts what callers pass."""
-from __future__ import annotations
-
 import math
 import os
 import re
 import socket
 from datetime import date, datetime, timedelta
-from typing import Union
 from uuid import UUID
 
 from ._logger import warn, warn_once
 
-Duration = Union[float, str, timedelta]
+Duration = float | str | timedelta
 """Seconds, a timedelta, or text with units from ms to weeks, such as `"1h30m"` or `"5 min"`."""
-Key = Union[str, int, UUID]
+Key = str | int | UUID
 """A key is stored as text, so `17` and `"17"` are the same key."""
-Tick = Union[int, date, datetime]
+Tick = int | date | datetime
 """Identifies a run of a job. A date stands for its midnight in UTC, and a datetime must have a time
 zone. Both count as whole Unix seconds."""
 

@@ -1,15 +1,14 @@
 """An owner for asyncio."""
-from __future__ import annotations
-
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
-from typing import AsyncIterator, Awaitable, Callable, Generic, overload
+from typing import overload
 
 from ._arguments import Duration, Key, seconds
 from ._errors import FenceError
 from ._hook.current_block import end_innermost, raise_instead
 from ._hook.end_of_block import end_ownership
 from ._lease.session_state import SessionState
-from ._owner import AsyncPsycopg, Base, Connection, Entry, as_bytes
+from ._owner import AsyncPsycopg, Base, Entry, as_bytes
 from ._runtime import Tasks
 from ._storage import oplog, values
 from ._transaction.of_application import assert_on, finish_on
@@ -17,7 +16,7 @@ from ._transaction.of_owner import OwnTransaction
 from ._transaction.ownership import Ownership
 
 
-class AsyncOwner(Base, Generic[Connection]):
+class AsyncOwner[Connection](Base):
     """`Owner` for asyncio.
 
     Args:

@@ -1,15 +1,12 @@
 """A session for asyncio."""
-from __future__ import annotations
-
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator
 from contextlib import asynccontextmanager
-from typing import (TYPE_CHECKING, Any, AsyncIterator, Awaitable, Callable, Coroutine, Generator,
-                    Generic, overload)
+from typing import Any, overload
 from uuid import UUID
 
 from ._arguments import Duration, Key, Tick, integer, schedule, seconds
 from ._async_owner import AsyncOwner
 from ._connection.secret import new_writer
-from ._current import Function
 from ._fleet.member import Member
 from ._fleet.roster import locate
 from ._handles import AsyncHandle, AsyncLeader, leading, periodic
@@ -17,18 +14,15 @@ from ._join import AsyncShard, Joining
 from ._lease.campaign import acquire
 from ._lease.candidate import claim
 from ._lease.session_state import SessionState
-from ._owner import AsyncPsycopg, Connection
+from ._owner import AsyncPsycopg
 from ._owning import Owning
-from ._runtime import Result, Tasks
+from ._runtime import Tasks
 from ._skips import OnOvertaken, is_due
 from ._transaction.job_steps import JobSteps
 from ._transaction.ownership import Ownership
 
-if TYPE_CHECKING:
-    from ._session import Arguments
 
-
-class Acquiring(Generic[Connection]):
+class Acquiring[Connection]:
     """The result of `AsyncSession.acquire` and `AsyncSession.claim`. Use it in `async with`, which
     gives an `AsyncOwner` and releases the key at the end. Or await it, and release the key
     yourself."""
@@ -54,7 +48,7 @@ class Acquiring(Generic[Connection]):
         await self._owner.__aexit__(kind, error, traceback)
 
 
-class AsyncSession(Generic[Connection]):
+class AsyncSession[Connection]:
     """`Session` for asyncio. A task renews the leases, so they are lost if the event loop is
     blocked for too long.
 
@@ -117,23 +111,26 @@ class AsyncSession(Generic[Connection]):
             yield None
 
     @overload
-    def owning(self, namespace: str, key: Key, *, wait: Duration | None = ...,
-               max_hold: Duration | None = ..., min_interval: None = ..., tick: None = ...
-               ) -> Callable[[Function], Function]: ...
+    def owning[Function: Callable[..., Any]](
+            self, namespace: str, key: Key, *, wait: Duration | None = ...,
+            max_hold: Duration | None = ..., min_interval: None = ..., tick: None = ...
+    ) -> Callable[[Function], Function]: ...
 
     @overload
-    def owning(self, namespace: str, key: Key, *, wait: Duration | None = ...,
-               max_hold: Duration | None = ..., min_interval: Duration,
-               tick: Callable[[], Tick] | None = ...
-               ) -> Callable[[Callable[Arguments, Awaitable[Result]]],
-                             Callable[Arguments, Coroutine[Any, Any, Result | None]]]: ...
+    def owning[**Arguments, Result](
+            self, namespace: str, key: Key, *, wait: Duration | None = ...,
+            max_hold: Duration | None = ..., min_interval: Duration,
+            tick: Callable[[], Tick] | None = ...
+    ) -> Callable[[Callable[Arguments, Awaitable[Result]]],
+                  Callable[Arguments, Coroutine[Any, Any, Result | None]]]: ...
 
     @overload
-    def owning(self, namespace: str, key: Key, *, wait: Duration | None = ...,
-               max_hold: Duration | None = ..., min_interval: Duration | None = ...,
-               tick: Callable[[], Tick]
-               ) -> Callable[[Callable[Arguments, Awaitable[Result]]],
-                             Callable[Arguments, Coroutine[Any, Any, Result | None]]]: ...
+    def owning[**Arguments, Result](
+            self, namespace: str, key: Key, *, wait: Duration | None = ...,
+            max_hold: Duration | None = ..., min_interval: Duration | None = ...,
+            tick: Callable[[], Tick]
+    ) -> Callable[[Callable[Arguments, Awaitable[Result]]],
+                  Callable[Arguments, Coroutine[Any, Any, Result | None]]]: ...
 
     def owning(self, namespace: str, key: Key, *, wait: Duration | None = 0,
                max_hold: Duration | None = None, min_interval: Duration | None = None,

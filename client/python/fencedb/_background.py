@@ -1,12 +1,11 @@
 """The thread or task behind a leader's or a periodic job's handle, from its start to its stop."""
-from __future__ import annotations
-
 import asyncio
 import inspect
 import logging
 import math
+from collections.abc import Callable
 from functools import partial
-from typing import Any, Callable
+from typing import Any
 
 from ._async_owner import AsyncOwner
 from ._clock import now
@@ -20,7 +19,7 @@ from ._lease.session_state import SessionState
 from ._lease.work_pause import NO_PAUSE, doubled_pause
 from ._logger import describe, log_event, summary, warn
 from ._owner import Owner
-from ._runtime import wake
+from ._runtime import cancellations, wake
 from ._signals import Interrupter
 from ._step_down import StepDown
 from ._timing import TERM_INTERVAL, fleet_interval
@@ -131,9 +130,8 @@ class Background:
                 raise TypeError(WRONG_WORK)
             await self.runtime.result(result)
         except (SystemExit, asyncio.CancelledError) as error:
-            # Python 3.10 cannot tell whether this task was cancelled, or one that it awaited.
-            if self.runtime.awaits and (isinstance(error, SystemExit) or getattr(
-                    asyncio.current_task(), "cancelling", lambda: True)()):
+            # A task that it awaited may have been cancelled, and not this one.
+            if self.runtime.awaits and (isinstance(error, SystemExit) or cancellations()):
                 raise
             raise RuntimeError(f"the work has raised {error!r}") from error  # it would go unseen
         finally:

@@ -1,8 +1,8 @@
 """The clock on which leases are counted. It goes on while the machine sleeps."""
 import sys
 import time
+from collections.abc import Callable
 from functools import partial
-from typing import Callable
 
 now: Callable[[], float] = time.monotonic  # right on Windows
 if sys.platform == "linux":

@@ -1,13 +1,11 @@
 """The with statements that enclose the running code, kept in a context variable."""
-from __future__ import annotations
-
 import inspect
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
 from contextvars import ContextVar
 from functools import wraps
-from typing import Any, Callable, ContextManager, Iterator, TypeVar, cast
+from typing import Any, cast
 
-Function = TypeVar("Function", bound=Callable[..., Any])
 # All the functions that one of these decorators returns have the same code.
 CONTEXT_MANAGERS = [cast(Any, one)(iter).__code__ for one in (contextmanager, asynccontextmanager)]
 
@@ -47,7 +45,7 @@ def only_within(chosen: tuple[Scope, ...]) -> Iterator[None]:
         scopes.reset(token)
 
 
-def also_within(carried: tuple[Scope, ...]) -> ContextManager[None]:
+def also_within(carried: tuple[Scope, ...]) -> AbstractContextManager[None]:
     return only_within((*(one for one in scopes.get() if one not in carried), *carried))
 
 
@@ -65,7 +63,7 @@ def unfenced() -> Iterator[None]:
         scope.leave()
 
 
-def carry(function: Function) -> Function:
+def carry[Function: Callable[..., Any]](function: Function) -> Function:
     """Returns a function that runs with the owners that are current now. Give it to a thread or an
     executor, which would otherwise run unfenced. Once their block has ended, its statements are
     refused.

@@ -1,6 +1,4 @@
 """The package's exceptions. Errors that do not concern Fence stay those of the driver."""
-from __future__ import annotations
-
 from typing import Any
 
 TOO_OLD = ("Fence in this database is older than 0.4.0; install the current release, and then run"

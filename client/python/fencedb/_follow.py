@@ -1,7 +1,5 @@
 """Fences an application's own database calls while an owner is current."""
-from __future__ import annotations
-
-from typing import Any, TypeVar
+from typing import Any
 
 from ._async_owner import AsyncOwner
 from ._connection.connection import is_a
@@ -10,10 +8,8 @@ from ._hook import adapter_django, adapter_psycopg_pool, adapter_sqlalchemy
 from ._hook.current_block import Block, current_blocks
 from ._owner import Owner
 
-Target = TypeVar("Target")
 
-
-def follow_owner(target: Target, *, require_owner: bool = False) -> Target:
+def follow_owner[Target](target: Target, *, require_owner: bool = False) -> Target:
     """Hooks a framework's connections to PostgreSQL, so that each transaction asserts the keys of
     the current owners. Call it once at start-up. It changes `target` in place, and returns it.
 
@@ -33,7 +29,7 @@ def follow_owner(target: Target, *, require_owner: bool = False) -> Target:
 
     Raises:
         SetupError: for any other target, a driver other than psycopg 2 or 3 or asyncpg, a
-            framework older than Django 4.2 or SQLAlchemy 2, or a target that another copy of this
+            framework older than Django 5.2 or SQLAlchemy 2, or a target that another copy of this
             package has hooked.
     """
     if not isinstance(require_owner, bool):

@@ -1,9 +1,7 @@
 """Notices that this process is a forked child, also if nobody has told Python, as under uWSGI."""
-from __future__ import annotations
-
 import os
 import threading
-from typing import Callable
+from collections.abc import Callable
 
 after_fork: list[Callable[[], None]] = []  # Each of these forgets some state of the parent.
 known_pid = os.getpid()

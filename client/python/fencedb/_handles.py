@@ -1,10 +1,9 @@
 """A leader and a periodic job that run in the background of a web server."""
-from __future__ import annotations
-
 import atexit
 import inspect
+from collections.abc import Callable, Generator
 from contextlib import suppress
-from typing import Any, Callable, Generator, Generic, TypeVar
+from typing import Any, Self
 
 from ._arguments import Duration, Key, key_text, seconds, short_text
 from ._async_owner import AsyncOwner
@@ -15,13 +14,11 @@ from ._fork import notice_fork
 from ._hook.current_block import Using
 from ._lease.session_state import SessionState, all_sessions
 from ._logger import describe
-from ._owner import Connection, Owner
+from ._owner import Owner
 from ._owning import signature_of
 from ._periodic import Periodic
 from ._runtime import run_blocking
 
-Self = TypeVar("Self", bound="BaseHandle")
-Kind = TypeVar("Kind")
 Create = Callable[[], Background]
 
 
@@ -70,7 +67,7 @@ class BaseHandle:
     def __init__(self, create: Create) -> None:
         self._create, self._background = create, create()
 
-    def start(self: Self) -> Self:
+    def start(self) -> Self:
         """Starts the handle, unless it runs already, and returns it at once. Call it in the process
         that is to do the work: a forked child does not inherit a running handle."""
         background = self._background
@@ -96,7 +93,7 @@ class Handle(BaseHandle):
     It logs each error, pauses, and tries again. It installs no signal handler. If the process uses
     Django, it closes old connections before and after the work."""
 
-    def __enter__(self: Self) -> Self:
+    def __enter__(self) -> Self:
         return self.start()
 
     def __exit__(self, *_: object) -> None:
@@ -117,11 +114,11 @@ class AsyncHandle(BaseHandle):
     """`Handle` for asyncio, where the work is a task. Use it in `async with`, or await it to start
     it."""
 
-    def __await__(self: Self) -> Generator[Any, None, Self]:
+    def __await__(self) -> Generator[Any, None, Self]:
         yield from ()
         return self.start()
 
-    async def __aenter__(self: Self) -> Self:
+    async def __aenter__(self) -> Self:
         return self.start()
 
     async def __aexit__(self, *_: object) -> None:
@@ -133,7 +130,7 @@ class AsyncHandle(BaseHandle):
         await self._background.leave(seconds("timeout", timeout))
 
 
-class BaseLeader(BaseHandle, Generic[Kind]):
+class BaseLeader[Kind](BaseHandle):
     def _owner(self) -> Any:
         owner = self._background.owner
         return owner if owner and not owner.loss and not self._background.is_stopping() else None
@@ -159,9 +156,9 @@ class BaseLeader(BaseHandle, Generic[Kind]):
         return Using(owner)
 
 
-class Leader(BaseLeader[Owner[Connection]], Handle):
+class Leader[Connection](BaseLeader[Owner[Connection]], Handle):
     """A leader that shares a session, from `Session.leader`."""
 
 
-class AsyncLeader(BaseLeader[AsyncOwner[Connection]], AsyncHandle):
+class AsyncLeader[Connection](BaseLeader[AsyncOwner[Connection]], AsyncHandle):
     """`Leader` for asyncio."""

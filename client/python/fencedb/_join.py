@@ -1,9 +1,9 @@
 """A process's part in a fleet, and its shards."""
-from __future__ import annotations
-
 import asyncio
+from collections.abc import Callable, Generator
+from contextlib import AbstractContextManager
 from functools import partial
-from typing import Any, Callable, ContextManager, Generator, Generic, TypeVar
+from typing import Any, Self
 
 from ._arguments import Duration, Key
 from ._async_owner import AsyncOwner
@@ -14,18 +14,16 @@ from ._fleet.member import Member
 from ._fleet.opened_keys import open_key
 from ._fleet.shard import HeldShard
 from ._hook.current_block import Block
-from ._owner import Base, Connection, Owner
+from ._owner import Base, Owner
 from ._runtime import run_blocking
 from ._signals import on_sigterm
-
-Kind = TypeVar("Kind", bound="BaseShard")
 
 
 class BaseShard(Base):
     _held: HeldShard
 
     @classmethod
-    def _of_held(cls: type[Kind], held: HeldShard) -> Kind:
+    def _of_held(cls, held: HeldShard) -> Self:
         shard = cls._of(held.ownership)
         shard._held = held
         return shard
@@ -42,7 +40,7 @@ class BaseShard(Base):
         return self._held.is_stopping()
 
 
-class Shard(BaseShard, Owner[Connection]):
+class Shard[Connection](BaseShard, Owner[Connection]):
     """The owner of one shard of a fleet. Its key is the shard's number. Only a fleet creates it.
 
     The transactions and appends of all of a member's shards and opened keys share two
@@ -76,7 +74,7 @@ class Shard(BaseShard, Owner[Connection]):
         return owner
 
 
-class AsyncShard(BaseShard, AsyncOwner[Connection]):
+class AsyncShard[Connection](BaseShard, AsyncOwner[Connection]):
     """`Shard` for asyncio."""
 
     async def wait_for_stop(self, timeout: Duration | None = None) -> bool:
@@ -89,7 +87,7 @@ class AsyncShard(BaseShard, AsyncOwner[Connection]):
         return owner
 
 
-class Admission(Generic[Kind]):
+class Admission[Kind: BaseShard]:
     """The result of `Fleet.admit`. Use it in one `with` or `async with`, which gives the key's
     shard or None."""
 
@@ -135,7 +133,7 @@ async def start(member: Member) -> None:
     member.runtime.spawn(partial(Balancer(member, drain).run, first))
 
 
-class BaseFleet(Generic[Kind]):
+class BaseFleet[Kind: BaseShard]:
     def __init__(self, member: Member) -> None:
         self._member = member
 
@@ -155,11 +153,12 @@ class BaseFleet(Generic[Kind]):
         """
         return Admission(self._member, shard_of(key, self._member.shards))
 
-    def _on_sigterm(self, stop: Callable[[], object], wanted: bool) -> ContextManager[object]:
+    def _on_sigterm(
+            self, stop: Callable[[], object], wanted: bool) -> AbstractContextManager[object]:
         return on_sigterm(stop, wanted, f"the membership of {self._member.name}", "wait")
 
 
-class Fleet(BaseFleet[Shard[Connection]]):
+class Fleet[Connection](BaseFleet[Shard[Connection]]):
     """This process as one member of a fleet, from `Session.join`. The end of its with statement
     makes it leave."""
 
@@ -186,7 +185,7 @@ class Fleet(BaseFleet[Shard[Connection]]):
         run_blocking(self._member.leave())
 
 
-class AsyncFleet(BaseFleet[AsyncShard[Connection]]):
+class AsyncFleet[Connection](BaseFleet[AsyncShard[Connection]]):
     """`Fleet` for asyncio. Work that outlasts its drain is cancelled."""
 
     async def __aenter__(self) -> AsyncFleet[Connection]:
@@ -206,7 +205,7 @@ class AsyncFleet(BaseFleet[AsyncShard[Connection]]):
         await self._member.leave()
 
 
-class Joining(Generic[Connection]):
+class Joining[Connection]:
     """The result of `AsyncSession.join`. Use it in `async with`, which gives an `AsyncFleet` and
     leaves the fleet at the end. Or await it, and leave the fleet yourself."""
 

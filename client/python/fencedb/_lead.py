@@ -1,14 +1,13 @@
 """A leader that campaigns again after a loss or a failure of its work."""
-from __future__ import annotations
-
 import asyncio
 import inspect
 import logging
 import math
 import sys
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any, Awaitable, Callable, overload
+from typing import Any, overload
 
 from ._arguments import Duration, Key
 from ._async_owner import AsyncOwner
@@ -23,8 +22,8 @@ from ._lease.states import Lease, State
 from ._lease.stuck_work import Stuck, StuckWorkWatch
 from ._lease.work_pause import NO_PAUSE, doubled_pause, has_full_disk, kept_pause
 from ._logger import describe, summary
-from ._owner import AsyncPsycopg, Base, Connection, Owner, Psycopg
-from ._runtime import Result, Tasks, Threads, never, run_blocking
+from ._owner import AsyncPsycopg, Base, Owner, Psycopg
+from ._runtime import Tasks, Threads, never, run_blocking
 from ._signals import interrupter_of_caller, may_handle_signals, on_sigint, on_sigterm
 from ._step_down import AsyncStepDown, StepDown, Terminated
 from ._timing import TERM_INTERVAL, fleet_interval
@@ -169,26 +168,27 @@ class Terms:
 
 
 @overload
-def lead(connect: Callable[[], Connection], namespace: str, key: Key,
-         work: Callable[[Owner[Connection]], Result], *, lease: Duration = ...,
-         label: str | None = ..., max_hold: Duration | None = ...,
-         max_stall: Duration | None = ..., handle_signals: bool = ...,
-         retry: bool = ...) -> Result | None: ...
+def lead[Connection, Result](
+        connect: Callable[[], Connection], namespace: str, key: Key,
+        work: Callable[[Owner[Connection]], Result], *, lease: Duration = ...,
+        label: str | None = ..., max_hold: Duration | None = ..., max_stall: Duration | None = ...,
+        handle_signals: bool = ..., retry: bool = ...) -> Result | None: ...
 
 
 @overload
-def lead(connect: Callable[[], Psycopg], namespace: str, key: Key,
-         work: Callable[[Owner[Psycopg]], Result], *, lease: Duration = ...,
-         label: str | None = ..., max_hold: Duration | None = ...,
-         max_stall: Duration | None = ..., handle_signals: bool = ...,
-         retry: bool = ...) -> Result | None: ...
+def lead[Result](
+        connect: Callable[[], Psycopg], namespace: str, key: Key,
+        work: Callable[[Owner[Psycopg]], Result], *, lease: Duration = ..., label: str | None = ...,
+        max_hold: Duration | None = ..., max_stall: Duration | None = ...,
+        handle_signals: bool = ..., retry: bool = ...) -> Result | None: ...
 
 
-def lead(connect: Callable[[], Connection], namespace: str, key: Key,
-         work: Callable[[Owner[Connection]], Result], *, lease: Duration = 30,
-         label: str | None = None, max_hold: Duration | None = None,
-         max_stall: Duration | None = None, handle_signals: bool = True,
-         retry: bool = False) -> Result | None:
+def lead[Connection, Result](
+        connect: Callable[[], Connection], namespace: str, key: Key,
+        work: Callable[[Owner[Connection]], Result], *, lease: Duration = 30,
+        label: str | None = None, max_hold: Duration | None = None,
+        max_stall: Duration | None = None, handle_signals: bool = True, retry: bool = False
+) -> Result | None:
     """Waits for the database and the key, and calls `work(owner)` as the key's owner.
 
     When `work` ends, `lead` campaigns again if the key has been lost. It does so too if `work` has
@@ -239,26 +239,27 @@ def lead(connect: Callable[[], Connection], namespace: str, key: Key,
 
 
 @overload
-async def lead_async(connect: Callable[[], Awaitable[Connection]], namespace: str, key: Key,
-                     work: Callable[[AsyncOwner[Connection]], Awaitable[Result]], *,
-                     lease: Duration = ..., label: str | None = ...,
-                     max_hold: Duration | None = ..., max_stall: Duration | None = ...,
-                     handle_signals: bool = ..., retry: bool = ...) -> Result | None: ...
+async def lead_async[Connection, Result](
+        connect: Callable[[], Awaitable[Connection]], namespace: str, key: Key,
+        work: Callable[[AsyncOwner[Connection]], Awaitable[Result]], *, lease: Duration = ...,
+        label: str | None = ..., max_hold: Duration | None = ..., max_stall: Duration | None = ...,
+        handle_signals: bool = ..., retry: bool = ...) -> Result | None: ...
 
 
 @overload
-async def lead_async(connect: Callable[[], Awaitable[AsyncPsycopg]], namespace: str, key: Key,
-                     work: Callable[[AsyncOwner[AsyncPsycopg]], Awaitable[Result]], *,
-                     lease: Duration = ..., label: str | None = ...,
-                     max_hold: Duration | None = ..., max_stall: Duration | None = ...,
-                     handle_signals: bool = ..., retry: bool = ...) -> Result | None: ...
+async def lead_async[Result](
+        connect: Callable[[], Awaitable[AsyncPsycopg]], namespace: str, key: Key,
+        work: Callable[[AsyncOwner[AsyncPsycopg]], Awaitable[Result]], *, lease: Duration = ...,
+        label: str | None = ..., max_hold: Duration | None = ..., max_stall: Duration | None = ...,
+        handle_signals: bool = ..., retry: bool = ...) -> Result | None: ...
 
 
-async def lead_async(connect: Callable[[], Awaitable[Connection]], namespace: str, key: Key,
-                     work: Callable[[AsyncOwner[Connection]], Awaitable[Result]], *,
-                     lease: Duration = 30, label: str | None = None,
-                     max_hold: Duration | None = None, max_stall: Duration | None = None,
-                     handle_signals: bool = True, retry: bool = False) -> Result | None:
+async def lead_async[Connection, Result](
+        connect: Callable[[], Awaitable[Connection]], namespace: str, key: Key,
+        work: Callable[[AsyncOwner[Connection]], Awaitable[Result]], *, lease: Duration = 30,
+        label: str | None = None, max_hold: Duration | None = None,
+        max_stall: Duration | None = None, handle_signals: bool = True, retry: bool = False
+) -> Result | None:
     """`lead` for asyncio. SIGTERM cancels `work`.
 
     Cancelling this call releases the key too. So to run it as a task beside a server, pass

@@ -1,10 +1,9 @@
 """The logger, and names that are safe to print."""
-from __future__ import annotations
-
 import logging
 import re
+from collections.abc import Mapping
 from contextlib import suppress
-from typing import Any, Mapping
+from typing import Any
 
 from ._current import unfenced
 

@@ -3,9 +3,9 @@ from __future__ import annotations
 
 import math
 import threading
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
-from typing import (TYPE_CHECKING, Any, Awaitable, Callable, Generic, Iterator, NamedTuple, TypeVar,
-                    overload)
+from typing import TYPE_CHECKING, Any, NamedTuple, Self, overload
 
 from ._arguments import Duration, Key, seconds
 from ._clock import now
@@ -27,16 +27,12 @@ from ._transaction.ownership import Ownership
 
 if TYPE_CHECKING:
     import psycopg
-    from typing_extensions import TypeAlias
 
 # psycopg's connect is generic in its rows, and mypy infers no type for them if the function is
 # passed without being called. So whatever takes a `connect` has a second overload for these.
 # A class's own type variable cannot stand for them, which its __init__ has to ignore.
-Psycopg: TypeAlias = "psycopg.Connection[tuple[Any, ...]]"
-AsyncPsycopg: TypeAlias = "psycopg.AsyncConnection[tuple[Any, ...]]"
-Connection = TypeVar("Connection")
-Pool = TypeVar("Pool")
-Self = TypeVar("Self", bound="Base")
+type Psycopg = psycopg.Connection[tuple[Any, ...]]
+type AsyncPsycopg = psycopg.AsyncConnection[tuple[Any, ...]]
 LAST_CALL = 1  # seconds for which a release under max_stall waits for another call
 
 
@@ -67,7 +63,7 @@ class Base:
     _wait: float | None = None  # set if the owner has a session of its own
 
     @classmethod
-    def _of(cls: type[Self], ownership: Ownership) -> Self:
+    def _of(cls, ownership: Ownership) -> Self:
         """An owner that shares a session."""
         owner = cls.__new__(cls)
         owner._adopt(ownership)
@@ -111,12 +107,12 @@ class Base:
         time in `wait_for_loss` or `wait_for_stop` with a timeout."""
         self._lease.progress.restart()
 
-    def use(self: Self) -> Using[Self]:
+    def use(self) -> Using[Self]:
         """Makes this owner current in a with statement, for `follow_owner`. Its end does not
         release the key. It raises the loss if the key is known to be lost."""
         return Using(self)
 
-    def wrap(self, pool: Pool) -> Pool:
+    def wrap[Pool](self, pool: Pool) -> Pool:
         """Returns a stand-in for a pool, in which every transaction asserts the key. A statement
         outside a transaction runs in a new one. It covers cursors from `cursor()` and `execute()`,
         but not one that you construct, as in `psycopg.ClientCursor(db)`.
@@ -159,7 +155,7 @@ class Base:
                 await self._ownership.session.close()
 
 
-class Owner(Base, Generic[Connection]):
+class Owner[Connection](Base):
     """The owner of one key. Once the key is lost, every call raises that error and sends nothing.
 
     The end of its with statement releases the key. Owners usually come from `lead` or a `Session`.

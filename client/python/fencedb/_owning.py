@@ -1,15 +1,14 @@
 """The decorator that runs a function as the owner of a key."""
-from __future__ import annotations
-
 import inspect
 import re
-import sys
+from annotationlib import Format
+from collections.abc import Callable
 from datetime import date
 from decimal import Decimal
 from enum import Enum
 from functools import wraps
 from string import Formatter
-from typing import Any, Callable
+from typing import Any
 from uuid import UUID
 
 from ._arguments import Duration, Key, Tick, key_text, schedule, seconds, short_text, tick_number
@@ -52,10 +51,8 @@ def check_order(function: Any) -> None:
 
 
 def signature_of(function: Callable[..., Any], **options: Any) -> inspect.Signature:
-    # Python 3.14 would evaluate the annotations, whose names may exist only for a type checker.
-    if lazy := sys.modules.get("annotationlib"):
-        options["annotation_format"] = lazy.Format.FORWARDREF
-    return inspect.signature(function, **options)
+    # Otherwise this would evaluate annotations whose names exist only for a type checker.
+    return inspect.signature(function, annotation_format=Format.FORWARDREF, **options)
 
 
 class KeyFormatter(Formatter):

@@ -1,6 +1,4 @@
 """The periodic job behind `Session.every`: its ticks, its retries, and runs that hang."""
-from __future__ import annotations
-
 import logging
 import math
 import threading

@@ -2,8 +2,6 @@
 
 The package's logic is written once, as coroutines. With Threads they block and never suspend, so
 `run_blocking` runs them without an event loop."""
-from __future__ import annotations
-
 import asyncio
 import math
 import select
@@ -12,18 +10,18 @@ import sys
 import threading
 import weakref
 from collections import deque
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import asynccontextmanager, suppress
 from contextvars import ContextVar, copy_context
 from functools import partial
-from typing import Any, AsyncIterator, Awaitable, Callable, Coroutine, TypeVar, Union
+from typing import Any
 
-Result = TypeVar("Result")
 Work = Callable[[], Coroutine[Any, Any, None]]
 GiveUp = Callable[[], object]  # ends a wait before its deadline, unless it is `never`
 Wait = Callable[[Awaitable[Any]], Awaitable[Any]]  # lets the running event loop finish a call
 
 
-def run_blocking(coroutine: Coroutine[Any, Any, Result]) -> Result:
+def run_blocking[Result](coroutine: Coroutine[Any, Any, Result]) -> Result:
     """Runs a coroutine that blocks instead of suspending."""
     try:
         coroutine.send(None)
@@ -123,6 +121,12 @@ def worker() -> object:
     return running_loop() and asyncio.current_task() or threading.current_thread()
 
 
+def cancellations() -> int:
+    """Returns how often the running task has been asked to end."""
+    task = asyncio.current_task()
+    return task.cancelling() if task else 0
+
+
 def resolve_from_any_thread(future: asyncio.Future[bool]) -> None:
     if future.get_loop() is running_loop():
         return resolve(future, True)
@@ -131,7 +135,7 @@ def resolve_from_any_thread(future: asyncio.Future[bool]) -> None:
 
 
 async def outcome(future: asyncio.Future[bool], seconds: float) -> bool:
-    """False after `seconds`. Unlike wait_for before Python 3.12, it never drops a cancellation."""
+    """False after `seconds`."""
     timer = future.get_loop().call_later(seconds, resolve, future, False)
     try:
         return await future
@@ -213,7 +217,7 @@ class Tasks:
             self.held = False
 
 
-Runtime = Union[type[Threads], type[Tasks]]
+Runtime = type[Threads] | type[Tasks]
 inner_locks: ContextVar[tuple[asyncio.Lock, ...]] = ContextVar("fencedb", default=())
 
 
@@ -231,7 +235,7 @@ class Detached:
         try:
             task: Any = runtime.spawn(self.run)
         except RuntimeError as error:
-            if "new thread" not in str(error):  # since Python 3.12, none starts during the exit
+            if "new thread" not in str(error):  # Python starts none during its exit.
                 raise
             return await self.run()
         if task:  # it can be cancelled before its first line

@@ -1,13 +1,11 @@
 """Many keys on two connections."""
-from __future__ import annotations
-
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, Callable, Generic, Iterator, overload
+from typing import Any, overload
 from uuid import UUID
 
 from ._arguments import Duration, Key, Tick, integer, schedule, seconds
 from ._connection.secret import new_writer
-from ._current import Function
 from ._fleet.member import Member
 from ._fleet.roster import locate
 from ._handles import Handle, Leader, leading, periodic
@@ -15,19 +13,15 @@ from ._join import Fleet, Shard, start
 from ._lease.campaign import acquire
 from ._lease.candidate import claim
 from ._lease.session_state import SessionState
-from ._owner import Connection, Owner, Psycopg
+from ._owner import Owner, Psycopg
 from ._owning import Owning
-from ._runtime import Result, Threads, run_blocking
+from ._runtime import Threads, run_blocking
 from ._skips import OnOvertaken, is_due
 from ._transaction.job_steps import JobSteps
 from ._transaction.ownership import Ownership
 
-if TYPE_CHECKING:
-    from typing_extensions import ParamSpec
-    Arguments = ParamSpec("Arguments")
 
-
-class Session(Generic[Connection]):
+class Session[Connection]:
     """Owns any number of keys, and renews their leases on one thread. Threads may share it.
 
     It connects when its with statement begins, or at its first call. That raises `ConnectionLost`
@@ -162,21 +156,24 @@ class Session(Generic[Connection]):
             yield None
 
     @overload
-    def owning(self, namespace: str, key: Key, *, wait: Duration | None = ...,
-               max_hold: Duration | None = ..., min_interval: None = ..., tick: None = ...
-               ) -> Callable[[Function], Function]: ...
+    def owning[Function: Callable[..., Any]](
+            self, namespace: str, key: Key, *, wait: Duration | None = ...,
+            max_hold: Duration | None = ..., min_interval: None = ..., tick: None = ...
+    ) -> Callable[[Function], Function]: ...
 
     @overload
-    def owning(self, namespace: str, key: Key, *, wait: Duration | None = ...,
-               max_hold: Duration | None = ..., min_interval: Duration,
-               tick: Callable[[], Tick] | None = ...
-               ) -> Callable[[Callable[Arguments, Result]], Callable[Arguments, Result | None]]: ...
+    def owning[**Arguments, Result](
+            self, namespace: str, key: Key, *, wait: Duration | None = ...,
+            max_hold: Duration | None = ..., min_interval: Duration,
+            tick: Callable[[], Tick] | None = ...
+    ) -> Callable[[Callable[Arguments, Result]], Callable[Arguments, Result | None]]: ...
 
     @overload
-    def owning(self, namespace: str, key: Key, *, wait: Duration | None = ...,
-               max_hold: Duration | None = ..., min_interval: Duration | None = ...,
-               tick: Callable[[], Tick]
-               ) -> Callable[[Callable[Arguments, Result]], Callable[Arguments, Result | None]]: ...
+    def owning[**Arguments, Result](
+            self, namespace: str, key: Key, *, wait: Duration | None = ...,
+            max_hold: Duration | None = ..., min_interval: Duration | None = ...,
+            tick: Callable[[], Tick]
+    ) -> Callable[[Callable[Arguments, Result]], Callable[Arguments, Result | None]]: ...
 
     def owning(self, namespace: str, key: Key, *, wait: Duration | None = 0,
                max_hold: Duration | None = None, min_interval: Duration | None = None,

@@ -1,11 +1,10 @@
 """Signals, for a leader and for a member of a fleet."""
-from __future__ import annotations
-
 import signal
 import sys
 import threading
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Any, Callable, Iterator
+from typing import Any
 
 from ._logger import warn
 

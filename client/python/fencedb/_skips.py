@@ -1,9 +1,7 @@
 """Takes a job's key if the job is due, and otherwise logs why it is skipped."""
-from __future__ import annotations
-
 import inspect
 import logging
-from typing import Callable
+from collections.abc import Callable
 
 from ._arguments import Duration, seconds
 from ._current import scopes

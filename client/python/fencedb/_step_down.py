@@ -1,15 +1,14 @@
 """Ends a leader on a signal, even if its work replaces or swallows the signal's exception."""
-from __future__ import annotations
-
 import asyncio
 import gc
 import math
 import threading
-from typing import Any, Callable
+from collections.abc import Callable
+from typing import Any
 
 from ._clock import now
 from ._logger import warn
-from ._runtime import Runtime, wake
+from ._runtime import Runtime, cancellations, wake
 from ._signals import LINGER, Interrupter
 
 REASON = "SIGTERM ends the leader"  # the message of its cancellation
@@ -95,9 +94,7 @@ class AsyncStepDown(StepDown):
 
     def __init__(self, what: str) -> None:
         super().__init__(what, Interrupter())
-        # Python 3.10 does not count a task's cancellations.
-        self.cancellations = getattr(asyncio.current_task(), "cancelling", lambda: 0)
-        self.earlier_cancellations = self.cancellations()
+        self.earlier_cancellations = cancellations()
 
     def send(self) -> None:
         self.task.get_loop().call_soon_threadsafe(self.interrupt)
@@ -113,5 +110,5 @@ class AsyncStepDown(StepDown):
         return type(one) is asyncio.CancelledError and one.args == (REASON,)
 
     def cause(self) -> BaseException | None:
-        asked = self.kind or self.cancellations() > self.earlier_cancellations
+        asked = self.kind or cancellations() > self.earlier_cancellations
         return asyncio.CancelledError() if asked else None

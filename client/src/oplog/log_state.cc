@@ -287,7 +287,7 @@ void LogState::transact(const Work& work) {
   }
   try {
     pool->transact(
-        is_fenced() ? std::optional(std::move(assertion)) : std::nullopt,
+        is_fenced() ? std::optional(assertion) : std::nullopt,
         [&](Transaction& transaction) {
           note_progress();
           work(transaction);

@@ -3,7 +3,7 @@ import re
 from pathlib import Path
 from typing import Any, Iterator
 
-import griffe  # type: ignore[import]  # only the site's Python has it
+import griffe  # type: ignore[import-not-found]  # only the site's Python has it
 from entry import Entry, call
 
 # Users meet these in signatures, although the package does not export them.

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Owns accounts and books their transfers, from memory.
 
     actor.py CONNINFO ACCOUNT...

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Runs the shell commands in the table job, one at a time, and stores their outcomes.
 
 You can run any number of workers. If one is paused for longer than its lease, another takes over

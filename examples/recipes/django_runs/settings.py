@@ -2,8 +2,6 @@
 # mypy: disable-error-code=import
 import os
 
-import django
-
 database: dict[str, object]
 if "SQLITE" in os.environ:
     # No ATOMIC_REQUESTS, whose write lock would block the session. The tests use a file, because
@@ -11,8 +9,7 @@ if "SQLITE" in os.environ:
     database = {"ENGINE": "django.db.backends.sqlite3", "NAME": os.environ["SQLITE"],
                 "TEST": {"NAME": os.environ["SQLITE"] + ".test"}}
     # After a plain BEGIN, the write that follows an assertion can fail with SQLITE_BUSY.
-    if django.VERSION >= (5, 1):
-        database["OPTIONS"] = {"transaction_mode": "IMMEDIATE"}
+    database["OPTIONS"] = {"transaction_mode": "IMMEDIATE"}
 else:
     database = {"ENGINE": "django.db.backends.postgresql", "NAME": os.environ["PGDATABASE"],
                 "ATOMIC_REQUESTS": True,

@@ -8,7 +8,8 @@ import os
 import re
 import sys
 import time
-from typing import Any, Iterator, Optional
+from collections.abc import Iterator
+from typing import Any
 
 APPEND = """
     SELECT fence.fenced_append(%(namespace)s, %(key)s, %(epoch)s, %(writer)s, %(idx)s, %(event)s)"""
@@ -77,7 +78,7 @@ class Store:
                 self.run("INSERT INTO unsent(payloads) VALUES (ARRAY[%(event)s])", event=event)
             return True
 
-    def read_after(self, idx: int, epoch: Optional[int], most: int) -> list[Any]:
+    def read_after(self, idx: int, epoch: int | None, most: int) -> list[Any]:
         """Returns the feed's next entries. It reads the cursor's entry again, because a trim,
         a failover or a restore may have removed that entry or replaced it."""
         rows = self.run("SELECT idx, epoch, payload FROM fence.oplog_read('feeds', 'orders',"

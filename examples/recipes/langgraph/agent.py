@@ -1,7 +1,5 @@
 """agent.py THREAD MESSAGE: adds one turn to a LangGraph conversation, and prints all of it.
 agent.py --setup: creates the checkpointer's tables, and protects each row by its thread."""
-# Debian has no LangGraph, and its ConnectionPool is not generic.
-# mypy: disable-error-code="import,type-arg"
 import os
 import sys
 
@@ -18,7 +16,7 @@ FENCED = os.environ.get("FENCE") != "off"
 # The wait for the key can outlast a restart, so the pool checks its connections (psycopg_pool 3.2).
 pool: ConnectionPool[psycopg.Connection[DictRow]] = ConnectionPool(
     kwargs={"autocommit": True, "row_factory": dict_row}, open=False,
-    check=ConnectionPool.check_connection)  # type: ignore[attr-defined]
+    check=ConnectionPool.check_connection)
 if FENCED:
     fencedb.follow_owner(pool)
 checkpointer = PostgresSaver(pool)

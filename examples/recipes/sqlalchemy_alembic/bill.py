@@ -1,29 +1,30 @@
 """bill.py CUSTOMER: recomputes an invoice. Runs take turns, and a late one stores nothing."""
-# Debian's SQLAlchemy 1.4 has no type annotations.
-# mypy: disable-error-code="import,misc,valid-type"
 import os
 import sys
 
 import fencedb
 import psycopg
-from sqlalchemy import Column, Integer, create_engine, func, select
-from sqlalchemy.orm import declarative_base, sessionmaker
+from sqlalchemy import create_engine, func, select
+from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column, sessionmaker
 
-Base = declarative_base()
 Session = sessionmaker(create_engine("postgresql://"))
+
+
+class Base(DeclarativeBase):
+    pass
 
 
 class Purchase(Base):
     __tablename__ = "purchase"
-    id = Column(Integer, primary_key=True)
-    customer = Column(Integer)
-    cents = Column(Integer)
+    id: Mapped[int] = mapped_column(primary_key=True)
+    customer: Mapped[int]
+    cents: Mapped[int]
 
 
 class Invoice(Base):
     __tablename__ = "invoice"
-    customer = Column(Integer, primary_key=True)
-    cents = Column(Integer)
+    customer: Mapped[int] = mapped_column(primary_key=True)
+    cents: Mapped[int]
 
 
 def bill(keys: fencedb.Session[object], customer: int) -> int:
@@ -31,7 +32,7 @@ def bill(keys: fencedb.Session[object], customer: int) -> int:
         total = select(func.sum(Purchase.cents)).filter_by(customer=customer).cte()
         with Session() as db:
             # FOR SHARE locks nothing here. It keeps pgpool-II from reading on a standby that lags.
-            cents: int = db.scalar(select(total).with_for_update(read=True))
+            cents: int = db.scalars(select(total).with_for_update(read=True)).one()
         with Session.begin() as db:
             if os.environ.get("FENCE") != "off":
                 owner.assert_on(db)

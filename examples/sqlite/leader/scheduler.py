@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Runs the due tasks in the table schedule while this process is the leader.
 
 Start several: one leads and the others wait. A leader that is paused for longer than its lease

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Handles the rows of the table message whose keys belong to this worker's shards.
 
     worker.py [--lease SECONDS] ADDRESS FILE

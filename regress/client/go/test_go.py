@@ -10,7 +10,7 @@ import variant
 from client.scenes.scene_stage import Stage, holds_for
 from commands import succeed
 from databases import one
-from go_programs import DEBIANS_GO, application, go, go_program, newest_go, newest_program
+from go_programs import application, compile_with, go_program
 from places import AND_SQL_EDITION
 from pooler import Pooler
 from program import LONGEST, wait_until
@@ -23,21 +23,14 @@ WARNS = pytest.mark.expects_in_log("there is no transaction in progress|fence te
 
 @pytest.mark.lint
 def test_gofmt_and_vet():
-    shared = (f"./regress/client/go/{name}" for name in ("actor", "api", "drivers", "pgx/_debian"))
-    go("vet", "fencedb", *shared, "./bench/go_append", "./bench/trips/go", "./bench/recovery/go",
-       "./bench/cycles/go")
-    assert succeed(DEBIANS_GO / "gofmt", "-l", *sources.files(".go")) == ""
+    compile_with("race", "vet", "fencedb", "./...")
+    for program in (variant.TOP / "bench").rglob("main.go"):
+        compile_with("race", "vet", program)
+    assert succeed("gofmt", "-l", *sources.files(".go")) == ""
 
 
-@pytest.mark.lint
-def test_the_newest_vet():
-    newest_go("vet", "fencedb", "./...")
-
-
-def api_tests(libraries):
-    command = "test", "-c", "-vet=off"
-    return (newest_program("api", *command) if libraries == "newest" else
-            go_program("api", "api", *command))
+def api_tests(build):
+    return go_program("api", build, tests=True)
 
 
 @pytest.fixture(name="run_tests")
@@ -57,28 +50,28 @@ def run_go_tests(place, database, request):
     return run
 
 
-@pytest.mark.long(but="newest")
+@pytest.mark.long(but="race")
 @WARNS
-@pytest.mark.parametrize("libraries, engine, driver", [
-    ("newest", "sqlite", "sqlite"), ("newest", "postgresql", "pgx"),
-    ("debian", "postgresql", "pq"), ("debian", "sql", "pgx"),
+@pytest.mark.parametrize("build, engine, driver", [
+    ("race", "sqlite", "sqlite"), ("race", "postgresql", "pgx"),
+    ("pgx4", "postgresql", "pq"), ("pgx4", "sql", "pgx"),
     *(pytest.param(*case, marks=pytest.mark.long) for case in [
-        ("newest", "sql", "pgx"), ("newest", "sql", "pq"), ("debian", "sqlite", "sqlite")])])
-def test_api(run_tests, libraries, driver):
-    assert run_tests(api_tests(libraries), driver).count("--- PASS") >= 10
+        ("race", "sql", "pgx"), ("race", "sql", "pq"), ("pgx4", "sqlite", "sqlite")])])
+def test_api(run_tests, build, driver):
+    assert run_tests(api_tests(build), driver).count("--- PASS") >= 10
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("engine", ["postgresql"])
 def test_attempts_to_connect_that_hang(run_tests, monkeypatch):
     monkeypatch.setenv("LONG", "1")
-    said = run_tests(api_tests("debian"), "pq", "-test.run=OneAttempt|AttemptsThatHang")
+    said = run_tests(api_tests("pgx4"), "pq", "-test.run=OneAttempt|AttemptsThatHang")
     assert said.count("--- PASS") == 2
 
 
 @pytest.mark.parametrize("engine", ["postgresql"])
 def test_no_claim_after_a_release_in_a_transaction(run_tests):
-    program = api_tests("debian")  # whose client a mutant can replace
+    program = api_tests("pgx4")
     assert "--- PASS: TestNoClaim" in run_tests(program, "pgx", "-test.run=TestNoClaim")
 
 

@@ -7,7 +7,7 @@ import transcript
 import variant
 from client.scenes.scene_stage import EVICTS, SHORT, Stage
 from databases import one
-from go_programs import application, go
+from go_programs import application
 from places import ON_POSTGRESQL
 from pooler import Pooler
 from program import wait_until
@@ -20,13 +20,10 @@ DRIVERS = pytest.mark.parametrize("client", ["go", "go_pgx4", "go_pq"])
 def leader_on_pgx_4(text, folder):
     page = (variant.TOP / "docs/operations/failover.md").read_text()
     opening, = (body for _, body in transcript.BLOCK.findall(page) if "DialFunc" in body)
-    (folder / "main.go").write_text(text.replace(
+    return application(folder, text.replace(
         '_ "github.com/jackc/pgx/v5/stdlib"',
         '"net"; "github.com/jackc/pgx/v4"; "github.com/jackc/pgx/v4/stdlib"').replace(
-        'sql.Open("pgx", "")', f'func(url string) (*sql.DB, error) {{\n{opening}}}("")'))
-    with variant.locked("go"):
-        go("build", "-o", folder / "app", folder / "main.go")
-    return folder / "app"
+        'sql.Open("pgx", "")', f'func(url string) (*sql.DB, error) {{\n{opening}}}("")'), "pgx4")
 
 
 @ON_POSTGRESQL

@@ -7,7 +7,7 @@ import variant
 from client.scenes.scene_stage import Stage
 from commands import run, succeed
 from databases import one
-from go_programs import application, go, go_program, newest_go, newest_program
+from go_programs import application, go, go_program
 from places import NOT_ON_SQLITE, ON_POSTGRESQL
 
 GUIDE = (variant.TOP / "docs/guide/go.md").read_text(encoding="utf-8")
@@ -61,7 +61,7 @@ def address_with_tables(place, database):
 
 
 def run_tests(address, *flags):
-    program = newest_program("native", "test", "-c", "-vet=off")
+    program = go_program("native", tests=True)
     return succeed("env", f"DATABASE_URL={address}", program, "-test.v", "-test.timeout=180s",
                    "-test.parallel=6", *flags).count("--- PASS")
 
@@ -75,8 +75,8 @@ def test_pgx_5(address, engine):
 
 
 @ON_POSTGRESQL
-def test_pgx_4_on_go_1_19(address, database):
-    program = go_program("native/_pgx4", "pgx4", "build")
+def test_pgx_4(address, database):
+    program = go_program("native/pgx4", "pgx4")
     assert [succeed(program, address).strip() for _ in range(2)] == ["true <nil>", "false <nil>"]
     assert one(database, "SELECT count(*) FROM work") == 3
 
@@ -104,25 +104,25 @@ def test_a_program_that_has_fence_through_a_library(tmp_path):
     def module(name, source):
         (tmp_path / name).mkdir()
         (tmp_path / name / "source.go").write_text(source)
-        go("newest", "-C", tmp_path / name, "mod", "init", f"example.com/{name}")
-        return "newest", "-C", tmp_path / name
+        go("mod", "init", f"example.com/{name}", module=tmp_path / name)
+        return tmp_path / name
 
     command = next(line for line in GUIDE.splitlines() if line.startswith("go mod edit"))
     add_fence = command.replace("/path/to", str(tmp_path)).split()[1:]
     shutil.copytree(variant.TOP / "client/go", tmp_path / "fence/client/go")
     in_library = module("library", 'package library; import "fencedb"; var F = fencedb.SQLEdition')
-    go(*in_library, *add_fence)
+    go(*add_fence, module=in_library)
     # Go's own print stops where a signal interrupts its write to a full pipe.
     in_program = module("program", 'package main; import ("example.com/library"; "fmt");'
                         " func main() { fmt.Print(library.F()) }")
-    go(*in_program, "mod", "edit", "-require=example.com/library@v0.0.0",
-       "-replace=example.com/library=../library")
+    go("mod", "edit", "-require=example.com/library@v0.0.0",
+       "-replace=example.com/library=../library", module=in_program)
     error = 'malformed module path "fencedb"'
-    assert error in run(variant.TOP / "scripts/go", *in_program, "mod", "tidy")[1]
+    assert error in run(variant.TOP / "scripts/go", "-C", in_program, "mod", "tidy")[1]
 
     assert [words for words in (error, "repeat that command", "`go mod vendor`")
             if words not in " ".join(GUIDE.split())] == []
     for words in add_fence, ["mod", "tidy"], ["mod", "vendor"]:
-        go(*in_program, *words)
+        go(*words, module=in_program)
     shutil.rmtree(tmp_path / "fence")
-    assert "fence_assert" in newest_go("run", ".", module=tmp_path / "program")
+    assert "fence_assert" in go("run", ".", module=in_program)

@@ -1,4 +1,5 @@
 """The package fencedb for Node: its node:test programs on both engines, its types, and ESLint."""
+import json
 import os
 import re
 import shutil
@@ -96,7 +97,7 @@ def test_a_module_imports_it_by_name_without_its_library(tmp_path, library, advi
 
 
 @pytest.mark.parametrize("runtime, driver, kind", [
-    ("node-newest/bin/node", "node:sqlite", "DatabaseSync"),
+    (None, "node:sqlite", "DatabaseSync"),
     ("bun/bin/bun", "bun:sqlite", "Database"), (None, "@electric-sql/pglite", "PGlite")])
 def test_another_driver_is_told_of_the_supported_ones(tmp_path, runtime, driver, kind):
     if runtime and not variant.built(runtime).exists():
@@ -106,7 +107,8 @@ def test_another_driver_is_told_of_the_supported_ones(tmp_path, runtime, driver,
         const {{ Owner, Session, lead }} = require('fencedb');
         const Kind = require('{driver}').{kind};
         Kind.setCustomSQLite?.('libsqlite3.so.0');  // conda-forge's Bun finds none by itself
-        const db = new Kind('{tmp_path / "app.db" if runtime else ""}'), connect = () => db;
+        const db = new Kind('{tmp_path / "app.db" if "sqlite" in driver else ""}');
+        const connect = () => db;
         Promise.allSettled([Owner.acquire(connect, 'app', 1), lead(connect, 'app', 1, () => {{}}),
           new Session(connect).join('app', 1)]).then((results) => {{
           for (const {{ reason }} of results) console.log(`${{reason}}`);
@@ -127,10 +129,14 @@ def test_another_driver_is_told_of_the_supported_ones(tmp_path, runtime, driver,
 def test_types(tmp_path):
     link_modules(tmp_path)
     package = [path for path in sources.files(".js") if path.startswith("client/node/")]
-    succeed(MODULES / ".bin/tsc", "--noEmit", "--checkJs", "--strict", "--target", "es2022",
-            "--module", "node16", "--lib", "es2022", "--skipLibCheck", "--types", "node",
-            "--typeRoots", MODULES / "@types", "--baseUrl", MODULES / "@types",
-            *package, HERE / "usage.ts", shutil.copy(HERE / "postgres_js.mts", tmp_path))
+    files = *package, HERE / "usage.ts", shutil.copy(HERE / "postgres_js.mts", tmp_path)
+    (tmp_path / "tsconfig.json").write_text(json.dumps({
+        "files": [str(variant.TOP / file) for file in files],
+        "compilerOptions": {
+            "noEmit": True, "checkJs": True, "strict": True, "skipLibCheck": True,
+            "target": "esnext", "module": "nodenext", "lib": ["esnext"], "types": ["node"],
+            "typeRoots": [f"{MODULES}/@types"], "paths": {"*": [f"{MODULES}/@types/*"]}}}))
+    succeed(MODULES / ".bin/tsc", "--project", tmp_path)
 
 
 @pytest.mark.lint

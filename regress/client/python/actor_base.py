@@ -27,7 +27,7 @@ if SQLITE := URL.startswith("sqlite:"):
 
     def connect(**options):
         db = sqlite3.connect(URL.removeprefix("sqlite:"),
-                             int(os.environ.get("BUSY_MS", 20000)) / 1000, **options)
+                             timeout=int(os.environ.get("BUSY_MS", 20000)) / 1000, **options)
         if library := os.environ.get("ACTOR_SQLITE_LIBRARY"):  # instead of the package's
             db.enable_load_extension(True)
             db.load_extension(library)

@@ -10,8 +10,7 @@ from client.python.applications import ALL, ASYNC, ON_POSTGRESQL, ON_SQLITE, dja
 from client.python.either import do, fencedb, in_loop, inside, leases, stored, tick
 from pooler import Pooler
 
-pytestmark = [pytest.mark.newest(also="debian"),
-              pytest.mark.expects_in_log("fence terminated process")]
+pytestmark = [pytest.mark.expects_in_log("fence terminated process")]
 
 SOME = [("sqlite", "django"), ("postgresql", "django"), ("sql", "asyncpg")]
 DEPOSIT = "INSERT INTO account VALUES (7, 100)"

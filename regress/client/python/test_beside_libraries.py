@@ -13,7 +13,7 @@ from client.python.either import PACKAGE, leases
 from places import ON_POSTGRESQL
 from program import LONGEST, Program, wait_until
 
-pytestmark = [pytest.mark.newest, ON_POSTGRESQL]
+pytestmark = ON_POSTGRESQL
 
 DJANGO = """
 import sys, django, fencedb, psycopg

@@ -15,7 +15,7 @@ from client.python.either import PACKAGE, do, everywhere, fencedb, in_loop, insi
 from places import NOT_ON_SQLITE, ON_POSTGRESQL
 from program import LONGEST, wait_until
 
-pytestmark = [pytest.mark.newest(also="debian"), EXPECTED_IN_LOG]
+pytestmark = EXPECTED_IN_LOG
 refused = functools.partial(pytest.raises, fencedb.Refused)
 
 

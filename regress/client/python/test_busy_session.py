@@ -77,7 +77,6 @@ say(sorted([os.waitstatus_to_exitcode(os.wait()[1]), other.result()]))""")
 
 
 @only("postgresql", awaits=True)
-@pytest.mark.newest(also="debian")
 @in_loop
 async def test_tasks_that_are_cancelled_at_any_step_leave_nothing(open_session, database):
     async def use(key):
@@ -145,7 +144,6 @@ def test_many_threads_share_the_connections(place, bank, database, awaits, most)
 
 
 @pytest.mark.parametrize("engine, awaits", EXTENSIONS[1:])
-@pytest.mark.newest(also="debian")
 @in_loop
 async def test_the_applications_pool_gets_a_burst_back_at_once(open_pool, database, awaits):
     kind = fencedb.AsyncSession if awaits else fencedb.Session

@@ -13,7 +13,7 @@ from client.python.either import connector, do, fencedb, in_loop, inside
 from client.python.hooked import DJANGO, ENGINES, HOOKED, POOLS
 from places import ON_POSTGRESQL
 
-pytestmark = [pytest.mark.newest(also="oldest"), EXPECTED_IN_LOG]
+pytestmark = [pytest.mark.also_oldest, EXPECTED_IN_LOG]
 
 
 class Failed(Exception):

@@ -7,7 +7,7 @@ from uuid import uuid4
 import pytest
 from client.python.either import fencedb
 
-pytestmark = [pytest.mark.newest, pytest.mark.parametrize("engine", ["sql"])]
+pytestmark = pytest.mark.parametrize("engine", ["sql"])
 
 
 def key():

@@ -7,8 +7,6 @@ import pytest
 from client.python.either import (do, everywhere, fencedb, in_loop, inside, on_postgresql, only,
                                   stored, terminate_others, tick)
 
-pytestmark = pytest.mark.newest(also="debian")
-
 
 def already_ended():
     return pytest.raises(fencedb.FenceError, match="already ended")

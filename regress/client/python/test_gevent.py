@@ -6,7 +6,7 @@ import pytest
 from client.python.either import PACKAGE, leases, stored
 from program import LONGEST, wait_until
 
-pytestmark = [pytest.mark.newest, pytest.mark.parametrize("engine", ["postgresql"])]
+pytestmark = pytest.mark.parametrize("engine", ["postgresql"])
 
 PRELUDE = """
 from gevent import monkey

@@ -10,8 +10,6 @@ from client.python.either import (connector, do, everywhere, fencedb, in_loop, i
 from client.python.handle_work import FOR_EVER, as_work, on_both_runtimes, until
 from program import LONGEST
 
-pytestmark = pytest.mark.newest(also="debian")
-
 
 @pytest.mark.quick
 @everywhere

@@ -13,7 +13,7 @@ from client.python.hooked import django_with
 from places import NOT_ON_SQLITE
 from program import LONGEST, wait_until
 
-pytestmark = [pytest.mark.newest(also="oldest"), NOT_ON_SQLITE, EXPECTED_IN_LOG]
+pytestmark = [pytest.mark.also_oldest, NOT_ON_SQLITE, EXPECTED_IN_LOG]
 refused = functools.partial(pytest.raises, fencedb.Refused)
 
 

@@ -9,7 +9,7 @@ from client.python.hooked import HOOKED, django_with, note_class
 from places import NOT_ON_SQLITE
 from program import LONGEST
 
-pytestmark = [pytest.mark.newest(also="oldest"), NOT_ON_SQLITE]
+pytestmark = [pytest.mark.also_oldest, NOT_ON_SQLITE]
 refused = functools.partial(pytest.raises, fencedb.Refused)
 WRITE = "INSERT INTO note VALUES (1)"
 

@@ -10,7 +10,7 @@ from client.python.either import do, fencedb, in_loop, inside
 from client.python.hooked import HOOKED, note_class
 from program import LONGEST
 
-pytestmark = [pytest.mark.newest(also="oldest"), pytest.mark.parametrize("engine", ["sql"])]
+pytestmark = [pytest.mark.also_oldest, pytest.mark.parametrize("engine", ["sql"])]
 WRITE = "INSERT INTO note VALUES (%d)"
 twice = functools.partial(pytest.raises, fencedb.SetupError, match="imported twice")
 

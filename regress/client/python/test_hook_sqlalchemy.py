@@ -9,7 +9,7 @@ from client.current_owner.stage import EXPECTED_IN_LOG
 from client.python.either import connector, do, fencedb, in_loop, inside
 from client.python.hooked import ENGINES, note_class
 
-pytestmark = [pytest.mark.newest(also="oldest"), EXPECTED_IN_LOG]
+pytestmark = [pytest.mark.also_oldest, EXPECTED_IN_LOG]
 on_each_driver = pytest.mark.parametrize("driver, engine",
                                          list(zip(ENGINES, ["sql", "postgresql"] * 2)))
 on_asyncpg = pytest.mark.parametrize("driver, engine", [("sqlalchemy_asyncpg", "sql")])

@@ -12,7 +12,7 @@ import sources
 from commands import run, succeed
 from sql_edition import INSTALLER
 
-pytestmark = [pytest.mark.long, pytest.mark.newest]
+pytestmark = pytest.mark.long
 
 UV = Path(sys.executable).with_name("uv")
 LOAD = """import fencedb, sqlite3
@@ -38,13 +38,12 @@ def activated_environment(tmp_path):
 @pytest.mark.parametrize("installer", ["pip", "uv"])
 def test_the_line_of_the_readme_is_enough_to_run_its_job(installer, repository, shell, sql_server,
                                                          tmp_path):
-    """pip installs for the newest Python, and uv for Debian's."""
     lines = re.search(r"^export FENCE_SQLITE=.*\npip install .*",
                       readme_leader.README.read_text(encoding="utf-8"), re.M)[0]
     if installer == "pip":
         succeed(sys.executable, "-m", "venv", shell["VIRTUAL_ENV"])
     else:
-        succeed(UV, "venv", "--python=/usr/bin/python3", shell["VIRTUAL_ENV"], env=shell)
+        succeed(UV, "venv", f"--python={sys.executable}", shell["VIRTUAL_ENV"], env=shell)
         lines = lines.replace("\npip", f"\n{UV} pip")
     succeed("sh", "-ec", lines.replace("/path/to/fence", str(repository)), env=shell)
 
@@ -59,7 +58,7 @@ def test_the_line_of_the_readme_is_enough_to_run_its_job(installer, repository, 
 
 def test_the_source_archive_installs_without_sqlite_and_then_as_the_error_says(repository, shell,
                                                                                tmp_path):
-    succeed(UV, "venv", "--python=/usr/bin/python3", shell["VIRTUAL_ENV"], env=shell)
+    succeed(UV, "venv", f"--python={sys.executable}", shell["VIRTUAL_ENV"], env=shell)
     without = {**shell, "FENCE_SQLITE": "no"}
     succeed(UV, "build", repository, "--out-dir", tmp_path, env=without)
     archive, = tmp_path.glob("*.tar.gz")

@@ -13,7 +13,7 @@ from places import NOT_ON_SQLITE, ON_POSTGRESQL
 from program import Program, wait_until
 from scene import Background
 
-pytestmark = [pytest.mark.newest(also="oldest"), EXPECTED_IN_LOG]
+pytestmark = [pytest.mark.also_oldest, EXPECTED_IN_LOG]
 stays_due = functools.partial(pytest.raises, fencedb.FenceError)
 INSERT = "INSERT INTO note VALUES (%s)"
 SETTING = "SELECT set_config('app.user', 'a', true); "

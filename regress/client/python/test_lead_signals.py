@@ -49,7 +49,6 @@ EXECUTEMANY = """
     await hang()"""
 
 
-@pytest.mark.newest(also="debian")
 @pytest.mark.parametrize("awaits", [False, True])
 @pytest.mark.parametrize("sent", [TERM, INT])
 def test_a_signal_in_executemany(run, database, awaits, sent):

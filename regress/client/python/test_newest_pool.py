@@ -1,4 +1,4 @@
-"""psycopg_pool 3.3, where close() can return a connection to its pool. Debian's is older."""
+"""psycopg_pool 3.3, where close() can return a connection to its pool."""
 import subprocess
 import sys
 
@@ -31,7 +31,6 @@ asyncio.run(main(pools.AsyncConnectionPool, fencedb.AsyncSession))
 """
 
 
-@pytest.mark.newest
 @pytest.mark.parametrize("engine", ["postgresql"])
 def test_the_pool_gets_no_connection_back_that_fence_has_changed(place):
     assert subprocess.check_output([sys.executable, "-B", "-c", PROGRAM, place[1]], env=PACKAGE,

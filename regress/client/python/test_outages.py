@@ -20,7 +20,6 @@ from client.python.either import (connector, do, fencedb, in_loop, inside, lease
 from program import LONGEST, wait_until
 from silent_host import SilentHost
 
-pytestmark = pytest.mark.newest(also="debian")
 
 in_both_runtimes = pytest.mark.parametrize("engine, awaits",
                                            [("postgresql", False), ("postgresql", True)])

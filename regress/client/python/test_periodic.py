@@ -14,8 +14,6 @@ from client.python.either import do, fencedb, in_loop, inside, only, tick
 from client.python.handle_work import FOR_EVER, as_work, on_both_runtimes, until
 from program import LONGEST
 
-pytestmark = pytest.mark.newest(also="debian")
-
 
 def events(caplog, name):
     return [one for one in caplog.records if getattr(one, "fence", {}).get("event") == name]

@@ -30,7 +30,7 @@ from synchronous import Pair
 sys.path.append(str(variant.TOP / "bench"))
 from parts import trips  # noqa: E402
 
-pytestmark = [pytest.mark.newest(also="oldest"), EXPECTED_IN_LOG]
+pytestmark = [pytest.mark.also_oldest, EXPECTED_IN_LOG]
 PIPELINED = ["django", "sqlalchemy", "sqlalchemy_async", "pool", "pool_async_manual"]
 INSERT = "INSERT INTO note VALUES (1)"
 SEEDS = range(int(os.environ.get("FENCE_PIPELINE_SEEDS", 1)))

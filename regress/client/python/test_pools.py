@@ -7,8 +7,7 @@ import pytest
 from client.python.either import (connector, do, fencedb, in_loop, inside, on_postgresql, only,
                                   stored, terminate_others, tick)
 
-pytestmark = [pytest.mark.newest(also="debian"),
-              pytest.mark.expects_in_log("fence terminated process")]
+pytestmark = [pytest.mark.expects_in_log("fence terminated process")]
 
 INSERT = "INSERT INTO account VALUES (7, %s)"
 

@@ -12,8 +12,6 @@ from client.python.either import do, everywhere, fencedb, in_loop, inside, termi
 from client.python.hooked import HOOKED
 from program import LONGEST, wait_until
 
-pytestmark = pytest.mark.newest
-
 
 class Tracker:
     def __init__(self, sdk):

@@ -30,7 +30,6 @@ def test_postgresql(place, database, change, user, advice):
     assert raised.value.__context__ is None
 
 
-@pytest.mark.newest
 @in_loop
 async def test_the_advice_for_aiosqlite_works(tmp_path):
     aiosqlite = pytest.importorskip("aiosqlite")
@@ -91,23 +90,19 @@ def test_load_refuses_only_a_library_before_0_4_0():
         assert load_beside(version) == version
 
 
-@pytest.mark.parametrize("folder", ["python-oldest", "python"])
-def test_the_oldest_and_the_newest_python(folder, tmp_path):
-    python = variant.built(f"{folder}/bin/python3")
-    if not python.exists():
-        pytest.skip(f"{python} is not installed; run `scripts/deps ci`")
+def test_a_connection_without_autocommit(tmp_path):
     program = """
-import fencedb, sqlite3, sys
-options = {"autocommit": False} if sys.version_info >= (3, 12) else {}
+import fencedb, sqlite3
 db = sqlite3.connect("app.db")
 fencedb.load(db)
 db.execute("SELECT fence_install()").fetchall()
-with fencedb.Owner(lambda: sqlite3.connect("app.db", **options), "bank", 7) as owner:
+with fencedb.Owner(lambda: sqlite3.connect("app.db", autocommit=False), "bank", 7) as owner:
     with owner.transaction():
         owner.append("a")
 print(db.execute("SELECT payload FROM oplog_entries").fetchall())"""
-    assert subprocess.check_output([python, "-B", "-c", program], cwd=tmp_path, timeout=60, env={
-        "PYTHONPATH": variant.built("python-package")}) == b"[(b'a',)]\n"
+    assert subprocess.check_output(
+        [sys.executable, "-B", "-c", program], cwd=tmp_path, timeout=60,
+        env={"PYTHONPATH": variant.built("python-package")}) == b"[(b'a',)]\n"
 
 
 def test_a_python_without_extension_loading():

@@ -58,7 +58,6 @@ def programs():
                        block[2] if block[1] == "python" else doctest.script_from_examples(block[2]))
 
 
-@pytest.mark.newest
 def test_right_uses_pass_and_wrong_ones_do_not(tmp_path):
     found = dict(programs())
     assert sum("Session(psycopg.connect" in text for text in found.values()) > 5

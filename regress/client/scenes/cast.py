@@ -3,7 +3,7 @@ import sys
 
 import released_build
 import variant
-from go_programs import DEBIANS_GO, go_program, newest_program
+from go_programs import TESTS, compile_with, go_program
 from java_programs import java_command
 from node_modules import node_path
 
@@ -23,9 +23,11 @@ QUICK = {"python": "sqlite", "python_async": "sql", "node": "postgresql", "cpp":
          "go_pq": "sql"}
 # A thread of Python cannot be interrupted by another one.
 WITHOUT_CANCEL = {"python"}
-# `go` has the newest drivers, `go_pool` pgx 5's OpenDBFromPool, and the others Debian's drivers.
+# `go` has pgx 5 and the race detector, and `go_pool` also uses that driver's OpenDBFromPool.
 PGX = {"go", "go_pgx4", "go_pool"}
 GO = {*PGX, "go_pq"}
+# The last release's actor passes SQLite's timeout by position, which Python 3.15 refuses.
+NAME_THE_TIMEOUT = "sed -i '/BUSY_MS/s/int(/timeout=&/' regress/client/python/actor_base.py"
 
 
 def out_of_rotation(module):
@@ -47,12 +49,12 @@ def command_of(client):
         return ["node", "--expose-gc", CLIENTS / "node/actor.js"], {
             "NODE_PATH": node_path(or_only_pg=True)}
     if client in ("go", "go_pool"):
-        return [newest_program("actor")], {"GO_DRIVER": "pgx" if client == "go" else "pgxpool",
-                                           "GORACE": "halt_on_error=1"}
+        return [go_program("actor")], {"GO_DRIVER": "pgx" if client == "go" else "pgxpool",
+                                       "GORACE": "halt_on_error=1"}
     if client == "go_pgx4":
-        return [go_program("actor", "actor", "build")], {"GO_DRIVER": "pgx"}
+        return [go_program("actor", "pgx4")], {"GO_DRIVER": "pgx"}
     if client == "go_pq":
-        return [go_program("actor", "pq_actor", "build", "-tags=only_pq")], {"GO_DRIVER": "pq"}
+        return [go_program("actor", "pq")], {"GO_DRIVER": "pq"}
     if client == "java":
         mutant = variant.built("java-mutant").glob("*.java")  # only in a build of patched_client.py
         return java_command("fencedb.Actor", CLIENTS / "java/actor", *mutant), {}
@@ -68,12 +70,13 @@ def released_command(client):
     if client == "cpp":
         return [released_build.made("build/regress/scene_actor")], {}
     if client in GO:
-        top = released_build.tree("env", f"GO={DEBIANS_GO}/go", "scripts/go", "build",
-                                  "-o", "build/actor", "./regress/client/go/actor")
+        top = released_build.tree("mkdir", "-p", "build")
+        compile_with("race", "build", f"-modfile={TESTS}/go.mod", "-o", top / "build/actor",
+                     "./actor", module=top / "regress/client/go")
         return [top / "build/actor"], {"GO_DRIVER": "pq" if client == "go_pq" else "pgx"}
     folder = "build/node-sources"  # Node finds a package by the name of its folder.
     top = released_build.tree("sh", "-c", f"[ -d {folder} ] || (mkdir -p {folder}"
-                              f" && cp -r client/node {folder}/fencedb)")
+                              f" && cp -r client/node {folder}/fencedb && {NAME_THE_TIMEOUT})")
     if client == "java":
         return java_command("fencedb.Actor", top / "regress/client/java/actor",
                             top / "client/java/core/src/main/java", with_client=False), {}

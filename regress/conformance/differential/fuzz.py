@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Random calls on PostgreSQL, SQLite and the model of the contract: all must answer the same.
 
 usage: fuzz.py [--steps N] [--seed S] [--engines sqlite,postgresql] [--calls A,B]

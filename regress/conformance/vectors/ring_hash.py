@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """The hash of core/hash/ring_hash.h, written anew in Python, and the golden vectors made with it.
 
 usage: ring_hash.py > ring_hash.json

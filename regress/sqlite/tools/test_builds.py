@@ -1,6 +1,5 @@
-"""The oldest SQLite that Fence supports, Debian's, and conda-forge's newest, which is strict."""
+"""The oldest SQLite that Fence supports, Debian's, and that of the tests' Python."""
 import json
-import sys
 
 import pytest
 import variant
@@ -32,6 +31,8 @@ print(json.dumps(said))
 
 
 def python_of(build):
+    if build == "debian":
+        return "/usr/bin/python3"
     python = variant.built(f"{build}/bin/python3")
     if not python.exists():
         pytest.skip("`scripts/deps ci` installs a Python with this SQLite")
@@ -46,8 +47,7 @@ def repairs(said, words):
     return [repair for problem, repair in said["doctor"].items() if words in problem]
 
 
-@pytest.mark.long(but="python-oldest")
-@pytest.mark.parametrize("build", ["python-oldest", "python"])
+@pytest.mark.parametrize("build", ["python-oldest", "debian"])
 def test_conformance(build):
     succeed(python_of(build), variant.TOP / "regress/conformance/run.py")
 
@@ -55,8 +55,8 @@ def test_conformance(build):
 @pytest.mark.long(but="debian")
 @pytest.mark.parametrize("build", ["python-oldest", "debian", "python"])
 def test_long_calls_stop_when_interrupted_and_change_nothing(build):
-    succeed(sys.executable if build == "debian" else python_of(build),
-            variant.TOP / "regress/sqlite/tools/interrupt_calls.py", variant.extension())
+    succeed(python_of(build), variant.TOP / "regress/sqlite/tools/interrupt_calls.py",
+            variant.extension())
 
 
 def test_the_oldest_says_that_defensive_does_not_cover_it(tmp_path):
@@ -68,7 +68,7 @@ def test_the_oldest_says_that_defensive_does_not_cover_it(tmp_path):
 
 
 def test_debians_is_covered_and_has_the_wal_reset_bug(tmp_path):
-    said = ask(sys.executable, tmp_path)
+    said = ask(python_of("debian"), tmp_path)
     assert said["defensive"] and not said["drops"] and repairs(said, "DROP TABLE") == []
     assert repairs(said, "WAL-reset") == [
         "-- upgrade to SQLite 3.51.3 or later, or to 3.50.7 or 3.44.6"]

@@ -7,7 +7,6 @@ import subprocess
 
 import pytest
 import release
-import variant
 from commands import succeed
 from fenced_file import EPOCH, EXTENSION, OTHER, OWNER, append_by_select, claim, connect, stored
 
@@ -30,11 +29,6 @@ SELECT fenced_append('n', 'k', {EPOCH}, '{OWNER}', 1, x'00ff');
 SELECT delegation_grant('locks', 'k', '{OWNER}', 60000, 0, 'request');
 SELECT fence_campaign('n', 'deposed', '{OWNER}', 60000, 'é'), fence_depose('n', 'deposed');
 """
-ITERDUMP = """
-import sys
-from fenced_file import connect
-connect(sys.argv[2]).executescript("\\n".join(connect(sys.argv[1]).iterdump()))
-"""
 
 
 def opened(path):
@@ -44,15 +38,6 @@ def opened(path):
 def by_iterdump(source, target):
     with opened(target) as copy:
         copy.executescript("\n".join(source.iterdump()))
-
-
-def by_newer_iterdump(source, target):
-    """Since Python 3.12 it writes virtual tables into sqlite_master itself."""
-    python = variant.built("python/bin/python3")
-    if not python.exists():
-        pytest.skip("`scripts/deps ci` installs a newer Python")
-    path = source.execute("PRAGMA database_list").fetchone()[2]
-    succeed(python, "-c", ITERDUMP, path, target)
 
 
 def by_dump(source, target):
@@ -97,9 +82,9 @@ def filled(path):
         yield source
 
 
-@pytest.mark.parametrize("way", [
-    by_newer_iterdump, *(pytest.param(way, marks=pytest.mark.quick) for way in (
-        by_iterdump, by_dump, by_dump_with_crlf, by_backup, by_vacuum_into))])
+@pytest.mark.quick
+@pytest.mark.parametrize("way", [by_iterdump, by_dump, by_dump_with_crlf, by_backup,
+                                 by_vacuum_into])
 def test_a_copy_is_whole_and_fenced(source, tmp_path, way):
     way(source, tmp_path / "copy.db")
     with opened(tmp_path / "copy.db") as copy:

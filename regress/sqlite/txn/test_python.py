@@ -187,10 +187,7 @@ def test_executemany_in_autocommit_commits_row_by_row(open_file):
 
 @pytest.mark.parametrize("form", FORMS)
 def test_mode_without_autocommit_wants_a_begin_after_a_refused_commit(path, form):
-    python = variant.built("python/bin/python3")
-    if not python.exists():
-        pytest.skip("autocommit=False came with Python 3.12; `scripts/deps ci` installs one")
-    succeed(python, Path(__file__).with_name("without_autocommit.py"), path, form)
+    succeed("python3", Path(__file__).with_name("without_autocommit.py"), path, form)
 
 
 # The subquery opens its table at the third row, which fails if a CREATE has expired the statement.

@@ -10,20 +10,21 @@ from commands import run
 SOURCES = {"python": (variant.built("python-package"), "python-package", "fencedb"),
            "node": (variant.built("node-package"), "node-package", "fencedb"),
            "java": (variant.TOP / "client/java/core/src/main/java/fencedb", "java-mutant", ""),
-           "go_pq": (variant.TOP / "client/go", "go/src/fencedb", "")}
+           "go_pq": (variant.TOP / "client/go", "go-mutant", "")}
 
 
-def assert_noticed(client, rule, tmp_path, python=sys.executable):
+def assert_noticed(client, rule, tmp_path):
     file, intact, broken, (tests, selection) = rule
     source, copy, package = SOURCES[client]
     build = tmp_path / "build"
     shutil.copytree(source, build / copy)
+    (build / "go").mkdir()  # so that a mutant's programs do not replace the intact ones
     for part in variant.built("").iterdir():
         if not (build / part.name).exists():
             (build / part.name).symlink_to(part)
 
     def status():
-        return run("env", f"BUILD={build}", python, "-B", "-m", "pytest", "-c",
+        return run("env", f"BUILD={build}", sys.executable, "-B", "-m", "pytest", "-c",
                    "regress/pytest.ini", f"--basetemp={tmp_path}/inner", f"regress/client/{tests}",
                    "-x", "-k", selection.format(client=client))[0]
 

@@ -126,7 +126,7 @@ def write_mutant(folder, file, intact, broken, path):
 def test_broken_rule_of_run_is_noticed(rule, tmp_path):
     file, intact, broken, test = RUN_RULES[rule]
     write_mutant("client/cli", file, intact, broken, tmp_path / "mutant.cc")
-    succeed("clang++", "-std=c++17", "-I.", f"-I{BUILD}/obj", *make_variable("DEFINES"),
+    succeed("clang++-22", "-std=c++23", "-I.", f"-I{BUILD}/obj", *make_variable("DEFINES"),
             *make_variable("CLIENT_INCLUDES"), "-o", tmp_path / "mutant", tmp_path / "mutant.cc",
             f"{BUILD}/client/libfence_client.a", *make_variable("CLIENT_LIBS"))
 
@@ -143,7 +143,7 @@ def test_broken_rule_of_run_is_noticed(rule, tmp_path):
 def test_broken_rule_is_noticed(rule, tmp_path, pytestconfig):
     file, intact, broken, test = RULES[rule]
     write_mutant("client/src", file, intact, broken, tmp_path / "mutant.cc")
-    subprocess.run(["clang++", "-std=c++17", "-I.", *make_variable("DEFINES"),
+    subprocess.run(["clang++-22", "-std=c++23", "-I.", *make_variable("DEFINES"),
                     *make_variable("CLIENT_INCLUDES"), "-o", tmp_path / "mutant",
                     tmp_path / "mutant.cc", *make_variable("CLIENT_TEST_INPUTS"), *make_variable("CLIENT_LIBS"),
                     "-lgtest_main", "-lgtest"], cwd=TOP, check=True)

@@ -1,6 +1,5 @@
 """Removes one rule of Python's hook or of its jobs at a time. A test must then fail."""
 import pytest
-import variant
 from stress.mutations.patched_client import assert_in_gate, assert_noticed
 
 
@@ -58,7 +57,7 @@ RULES = {
 @pytest.mark.long("mutants")
 @pytest.mark.parametrize("rule", RULES)
 def test_a_removed_rule_is_noticed(rule, tmp_path):
-    assert_noticed("python", RULES[rule], tmp_path, variant.built("python/bin/python3"))
+    assert_noticed("python", RULES[rule], tmp_path)
 
 
 def test_the_gate_runs_every_witness():

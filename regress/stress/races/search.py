@@ -114,8 +114,8 @@ class Search:
             f"state: {self.state}", *(f"{name}: {one.sql}" for name, one in self.sessions.items()),
             f"pause point {point}: {''.join(own[point - 1:point])}",
             f"schedule {schedule}: {SCHEDULES[schedule]}", *steps, "To run only this:",
-            f"FENCE_RACE='{' '.join(pair.calls.values())} {schedule} {point}' /usr/bin/python3 -m"
-            " pytest 'regress/stress/races/test_races.py::"
+            f"FENCE_RACE='{' '.join(pair.calls.values())} {schedule} {point}'"
+            " build/python/bin/python3 -m pytest 'regress/stress/races/test_races.py::"
             f"test_every_pair[{self.target}-{self.state}]'"])
 
     def run(self, a: str, b: str, only_schedule: Optional[int] = None,

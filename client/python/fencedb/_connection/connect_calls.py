@@ -1,11 +1,10 @@
 """Calls the application's `connect` in the background, since it may hang."""
-from __future__ import annotations
-
 import inspect
 import math
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any, Callable
+from typing import Any
 
 from .._clock import now
 from .._current import unfenced

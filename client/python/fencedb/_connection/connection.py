@@ -1,9 +1,8 @@
 """One connection of the session's own. sqlite.py and postgresql.py have the two kinds."""
-from __future__ import annotations
-
 import sys
-from contextlib import nullcontext
-from typing import Any, ContextManager, Sequence
+from collections.abc import Sequence
+from contextlib import AbstractContextManager, nullcontext
+from typing import Any
 
 from .._runtime import GiveUp, never
 from .statements import Sql
@@ -52,7 +51,7 @@ class Connection:
     def is_broken(self) -> bool:
         return self.db is None or getattr(self.db, "closed", False)
 
-    def waiting_at_most(self, seconds: float | None) -> ContextManager[object]:
+    def waiting_at_most(self, seconds: float | None) -> AbstractContextManager[object]:
         """Shortens SQLite's busy timeout, unless `seconds` is None."""
         return nullcontext()
 

@@ -1,9 +1,6 @@
 """Opens a session's connections, and says what a failure to do so means."""
-from __future__ import annotations
-
 import copy
 import math
-from typing import TypeVar
 
 from .._clock import now
 from .._errors import ConnectionLost
@@ -11,14 +8,13 @@ from .._runtime import GiveUp, Runtime, never
 from .._timing import LONGEST_CONNECT_PAUSE, connect_pause, refusal_limit
 from .connect_calls import SQLITE, ConnectCalls
 from .connection import Connection
-from .transient_errors import (GIVING_UP, connection_lost, is_disconnect, is_locked,
-                               is_of_database, is_transient)
+from .transient_errors import (GIVING_UP, connection_lost, is_disconnect, is_locked, is_of_database,
+                               is_transient)
 
-Error = TypeVar("Error", bound=Exception)
 SET_TIMEOUT = "to pass a silent host sooner, set connect_timeout=2"
 
 
-def repeated(error: Error) -> Error:
+def repeated[Error: Exception](error: Error) -> Error:
     """A copy, because each caller gives its error a traceback."""
     other = copy.copy(error)
     other.__cause__ = error.__cause__

@@ -1,14 +1,13 @@
 """Gives psycopg's own `connect` one host at a time.
 
-psycopg 3.1 never passes a host that drops packets, and later versions wait 130 s for it."""
-from __future__ import annotations
-
+psycopg would wait 130 s for a host that drops packets."""
 import math
 import os
 import random
 import sys
+from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Any, Awaitable, Callable
+from typing import Any
 
 from .transient_errors import one_line
 

@@ -1,6 +1,4 @@
 """What a session logs while it cannot use the database."""
-from __future__ import annotations
-
 import logging
 import re
 import threading

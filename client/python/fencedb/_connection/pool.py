@@ -1,17 +1,16 @@
 """The connections of a session, which are opened on demand and again after they broke."""
-from __future__ import annotations
-
 import gc
 import math
 import threading
 import weakref
-from contextlib import nullcontext, suppress
-from typing import Any, Awaitable, Callable, ContextManager, Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
+from typing import Any
 
 from .._clock import now
 from .._errors import ConnectionLost, Locked
 from .._logger import LONG_WAIT, warn
-from .._runtime import Detached, GiveUp, Result, Runtime, never
+from .._runtime import Detached, GiveUp, Runtime, never
 from .._timing import GROWTH_PAUSE, IDLE_LIMIT, PING_AFTER, PING_DEADLINE, call_deadline
 from .connect_calls import ConnectCalls
 from .connection import Connection, first
@@ -27,7 +26,7 @@ from .transient_errors import ignoring_database_errors, is_locked, is_transient
 writing = threading.local()
 
 
-async def twice(call: Callable[[], Awaitable[Result]]) -> Result:
+async def twice[Result](call: Callable[[], Awaitable[Result]]) -> Result:
     """An idle connection may have been closed unnoticed, so a new one gets a chance."""
     try:
         return await call()
@@ -98,9 +97,10 @@ class Pool:
             self.place = self.place or connection.place
             self.outage.host = connection.host
 
-    async def take(self, limit: float = 0, give_up: GiveUp = never, lend: bool = False,
-                   spare: bool = False,
-                   waiting: Callable[[], ContextManager[object]] = nullcontext) -> Connection:
+    async def take(
+            self, limit: float = 0, give_up: GiveUp = never, lend: bool = False,
+            spare: bool = False, waiting: Callable[[], AbstractContextManager[object]] = nullcontext
+    ) -> Connection:
         """Returns an open connection, to `give` back. After an error, nothing was sent. To `lend`
         is for a transaction, whose wait for a connection runs inside `waiting`. A fleet, which has
         a limit of its own, takes a `spare` one."""

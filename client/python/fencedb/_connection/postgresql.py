@@ -1,10 +1,9 @@
 """A session's connection to PostgreSQL."""
-from __future__ import annotations
-
 import socket
 import sys
+from collections.abc import Sequence
 from contextlib import suppress
-from typing import Any, Sequence
+from typing import Any
 
 from .._errors import TOO_OLD, ConnectionLost, FenceError, ReadOnly, SetupError, Unconfirmed
 from .._logger import escape, warn_once
@@ -70,8 +69,7 @@ class PostgresConnection(Connection):
         except OSError as error:  # no descriptor is free
             raise connection_lost(error) from error
         self.encoding = db.info.encoding.replace("ascii", "utf-8")
-        # In a list of hosts the port can be empty, on which db.info.port of psycopg 3.1 fails.
-        self.host = f"{db.info.host}:{db.pgconn.port.decode() or 5432}"
+        self.host = f"{db.info.host}:{db.info.port}"
         self.place = f"{self.host}/{db.info.dbname}"
         if self.in_transaction():  # keeps what connect has set
             await self.run(sql.COMMIT, (), limit)

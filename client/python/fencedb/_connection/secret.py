@@ -1,6 +1,4 @@
 """Keeps a writer from error trackers and tracers, which record local variables and parameters."""
-from __future__ import annotations
-
 from uuid import UUID, uuid4
 
 

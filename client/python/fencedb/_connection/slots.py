@@ -2,12 +2,10 @@
 
 A slot is a Connection, whether or not it is open. Nothing here takes a lock, because a signal
 handler may release a key at any point: a claim is one step, and only the first in the line acts."""
-from __future__ import annotations
-
 import math
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from contextvars import ContextVar
-from typing import Callable, Iterable
 
 from .._runtime import Runtime, wake
 from .connection import Connection

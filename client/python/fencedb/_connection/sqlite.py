@@ -1,9 +1,8 @@
 """A session's connection to SQLite."""
-from __future__ import annotations
-
 import threading
+from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
-from typing import Any, Iterator, Sequence
+from typing import Any
 
 from .._errors import TOO_OLD, SetupError
 from .._extension import load
@@ -25,7 +24,7 @@ class SqliteConnection(Connection):
         self.db = db
         db.commit()  # keeps what connect has set
         db.isolation_level = None
-        if getattr(db, "autocommit", True) is False:  # Python 3.12
+        if getattr(db, "autocommit", True) is False:
             db.autocommit = True
         self.cursor = db.cursor()
         self.cursor.row_factory = None

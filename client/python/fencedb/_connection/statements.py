@@ -1,6 +1,7 @@
 """The client's statements, in SQLite's spelling and in PostgreSQL's."""
 import re
-from typing import Any, Awaitable, Callable
+from collections.abc import Awaitable, Callable
+from typing import Any
 
 
 def qualified(sqlite: str) -> str:

@@ -1,10 +1,9 @@
 """The table of errors: which are transient, which mean a lost key, and which are final."""
-from __future__ import annotations
-
 import json
 import re
+from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Any, Iterator
+from typing import Any
 
 from .._errors import Conflict, ConnectionLost, Contended, FenceError, Refused, SetupError
 from .._logger import escape
@@ -50,10 +49,6 @@ def code_of(error: BaseException) -> str | None:
 def one_line(error: BaseException) -> str:
     """Without the server's detail and context, which can quote a writer, and without passwords."""
     text = getattr(getattr(error, "diag", None), "message_primary", None) or str(error)
-    # psycopg 3.1 drops libpq's words up to the first colon, which may name the wrong setting.
-    words = getattr(getattr(error, "pgconn", None), "error_message", b"")
-    if words and text.startswith("connection is bad: "):
-        text = words.decode(errors="replace")
     if not is_of_database(error):
         text = f"{type(error).__name__}: {text}"
     return PASSWORD.sub(r"\1\2***", " ".join(text.split()))

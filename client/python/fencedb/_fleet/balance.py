@@ -1,6 +1,4 @@
 """Polls a fleet's members, and takes or stops shards until this member holds its quota."""
-from __future__ import annotations
-
 import math
 
 from .._clock import now

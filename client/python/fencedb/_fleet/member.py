@@ -2,13 +2,12 @@
 
 Two threads or tasks act on it. The Balancer takes and stops shards, and the Drain releases them.
 The work of each shard has a further one."""
-from __future__ import annotations
-
 import inspect
 import logging
 import random
+from collections.abc import AsyncIterator, Callable
 from enum import IntEnum, auto
-from typing import Any, AsyncIterator, Callable
+from typing import Any
 
 from .._arguments import Duration, seconds, shard_count, short_text
 from .._clock import now

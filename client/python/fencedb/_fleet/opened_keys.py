@@ -1,6 +1,7 @@
 """Takes a key without a lease, in a transaction that has asserted its shard."""
 import json
-from typing import Any, Callable
+from collections.abc import Callable
+from typing import Any
 
 from .._arguments import Key
 from .._clock import now

@@ -1,6 +1,4 @@
 """What the database says about a fleet: its members, and who owns a shard."""
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,9 +1,8 @@
 """One shard, from when a member has won it until it has drained."""
-from __future__ import annotations
-
 import asyncio
 import math
-from typing import Any, Callable
+from collections.abc import Callable
+from typing import Any
 
 from .._arguments import Duration, timeout_seconds
 from .._clock import now
@@ -42,8 +41,8 @@ class HeldShard:
 
     def has_caused(self, error: BaseException) -> bool:
         """Whether this error of the work only says that the shard or the event loop has ended."""
-        if isinstance(error, asyncio.CancelledError):  # Python 3.10 cannot tell whose it is
-            return bool(getattr(self.task, "cancelling", lambda: self.task)())
+        if isinstance(error, asyncio.CancelledError):
+            return bool(self.task and self.task.cancelling())
         return error is self.lease.error or bool(self.lease.error and isinstance(error, Refused))
 
     def admit(self, user: object) -> bool:

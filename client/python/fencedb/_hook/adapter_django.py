@@ -2,16 +2,15 @@
 
 Each thread has its own DatabaseWrapper, so the methods are replaced in the backend's class, and
 look at the alias."""
-from __future__ import annotations
-
 import inspect
 import re
 import sys
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 from contextvars import ContextVar
 from functools import lru_cache, partial, wraps
 from importlib import import_module
-from typing import Any, Callable, Iterator
+from typing import Any
 
 from .._connection import statements as sql
 from .._current import also_within, scopes, unfenced
@@ -233,8 +232,8 @@ def hook(connection: Any, require_owner: bool) -> None:
     django, db = import_module("django"), import_module("django.db")
     version = f"Django {django.__version__}"
     wrapper = connection.ops.connection  # django.db.connection is only a proxy for it.
-    if django.VERSION < (4, 2):
-        raise SetupError(f"follow_owner needs Django 4.2 or later, not {django.__version__}")
+    if django.VERSION < (5, 2):
+        raise SetupError(f"follow_owner needs Django 5.2 or later, not {django.__version__}")
     if (driver := getattr(getattr(wrapper, "Database", None), "__name__", wrapper.vendor)) not in (
             "psycopg", "psycopg2"):
         raise SetupError(f"follow_owner needs PostgreSQL with psycopg 2 or 3, but the alias"

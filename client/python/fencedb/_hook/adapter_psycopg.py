@@ -1,11 +1,10 @@
 """The hook for a connection of psycopg 3, while a pool has lent it."""
-from __future__ import annotations
-
 import threading
 from collections import Counter
+from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
 from functools import partial
-from typing import Any, AsyncIterator, Callable, Iterator
+from typing import Any
 
 from .._connection import statements as sql
 from .._connection.connection import ENDED, HOOKED

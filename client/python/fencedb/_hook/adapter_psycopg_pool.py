@@ -1,8 +1,7 @@
 """Hooks the connections that a pool of psycopg_pool lends, for `follow_owner` and `Owner.wrap`."""
-from __future__ import annotations
-
+from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
-from typing import Any, AsyncIterator, Callable, Iterator
+from typing import Any
 
 from .._connection.connection import HOOKED, is_a
 from .._transaction.ownership import Ownership

@@ -1,12 +1,11 @@
 """The hook for SQLAlchemy. docs/internals/hooks.md lists what it replaces.
 
 Under asyncio, SQLAlchemy calls it in a greenlet, where a blocking call waits for the event loop."""
-from __future__ import annotations
-
+from collections.abc import Awaitable, Callable
 from contextlib import closing
 from functools import lru_cache, partial, wraps
 from importlib import import_module
-from typing import Any, Awaitable, Callable
+from typing import Any
 
 from .._connection import statements as sql
 from .._connection.connection import first

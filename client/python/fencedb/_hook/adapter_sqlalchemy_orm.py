@@ -1,14 +1,12 @@
 """Changes that a Session of SQLAlchemy has made inside a block, and has not sent yet.
 
 If it sent them after the block, no owner would be current."""
-from __future__ import annotations
-
 import asyncio
 import weakref
-from contextlib import nullcontext
+from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from importlib import import_module
-from typing import Any, ContextManager
+from typing import Any
 
 from .._current import only_within, scopes
 from .._errors import SetupError
@@ -86,7 +84,7 @@ async def flush(block: Block, reference: weakref.ref[Any], user: object, awaits:
         session.flush()
 
 
-def with_their_owners(session: Any) -> ContextManager[None]:
+def with_their_owners(session: Any) -> AbstractContextManager[None]:
     """Makes the owners of the changes current for a flush in `unfenced` or in another thread."""
     current = current_blocks()
     absent = {block for state, blocks in pending(session).items() for block in blocks

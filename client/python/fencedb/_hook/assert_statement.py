@@ -1,16 +1,15 @@
 """Asserts the current owners before each statement of the application, and follows its result."""
-from __future__ import annotations
-
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from enum import Enum, auto
 from functools import partial
-from typing import Any, Awaitable, Callable, Iterator
+from typing import Any
 
 from .._connection import statements as sql
 from .._connection.postgresql import BROKEN, IDLE, INERROR, INTRANS
 from .._connection.transient_errors import driver_error, is_disconnect, is_of_database, sqlstate
 from .._errors import ConnectionLost, FenceError, Refused, SetupError
-from .._runtime import Result, run_blocking
+from .._runtime import run_blocking
 from .._transaction.application_drivers import OUTSIDE
 from .._transaction.control import Kind, is_single_query
 from .._transaction.of_owner import IGNORED, doubted
@@ -49,8 +48,9 @@ def ignoring_driver_errors() -> Iterator[None]:
             raise
 
 
-def through_hook(connection: HookedConnection, query: Any, call: Callable[[], Result],
-                 cursor: Any = None, sender: Any = None) -> Result:
+def through_hook[Result](
+        connection: HookedConnection, query: Any, call: Callable[[], Result], cursor: Any = None,
+        sender: Any = None) -> Result:
     if not connection.needs_hook():
         return call()
     return HookedCall(connection, query, cursor, sender).run(call)
@@ -71,7 +71,7 @@ class HookedCall:
         self.pipelined: list[HookedTransaction] = []  # Their assertions travel in that pipeline.
         self.has_concluded = False
 
-    def run(self, call: Callable[[], Result]) -> Result:
+    def run[Result](self, call: Callable[[], Result]) -> Result:
         try:
             with self:
                 return call()
@@ -79,7 +79,7 @@ class HookedCall:
             self.give_up_if_interrupted()
             raise
 
-    async def run_async(self, call: Callable[[], Awaitable[Result]]) -> Result:
+    async def run_async[Result](self, call: Callable[[], Awaitable[Result]]) -> Result:
         try:
             async with self:
                 return await call()
@@ -320,7 +320,7 @@ class HookedCall:
         """Ends a transaction that this call should have committed."""
         connection = self.connection
         connection.forget_abort()
-        if sqlstate(driver_error(error)) in ("25001", "2D000") and hasattr(error, "add_note"):
+        if sqlstate(driver_error(error)) in ("25001", "2D000"):
             error.add_note(NEEDS_UNFENCED)
         try:
             await self.before_rollback(connection.transactions(), isinstance(error, Exception))

@@ -1,6 +1,4 @@
 """What the hook knows of one connection of the application. Each adapter has a subclass."""
-from __future__ import annotations
-
 from typing import Any
 
 from .._connection import statements as sql

@@ -1,8 +1,7 @@
 """Other copies of this package in the process. A hook cannot assert their owners."""
-from __future__ import annotations
-
 import sys
-from typing import Any, Callable
+from collections.abc import Callable
+from typing import Any
 
 from .._errors import SetupError
 from .current_block import current_blocks

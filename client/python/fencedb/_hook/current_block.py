@@ -1,7 +1,6 @@
 """A block: the code in which an owner is current."""
-from __future__ import annotations
-
-from typing import Any, Awaitable, Callable, Generic, TypeVar
+from collections.abc import Awaitable, Callable
+from typing import Any
 
 from .._clock import now
 from .._connection import statements as sql
@@ -14,7 +13,6 @@ from .._runtime import Tasks, run_blocking
 from .._timing import RELEASE_DEADLINE
 from .._transaction.ownership import Ownership
 
-Kind = TypeVar("Kind")
 MOST_FLUSHES = 100  # SQLAlchemy's commit has the same limit for each Session.
 
 
@@ -114,7 +112,7 @@ def current_blocks() -> list[Block]:
     return blocks
 
 
-class Using(Generic[Kind]):
+class Using[Kind]:
     """The result of `Owner.use`. Use it in `with` or `async with`, which gives the owner. Only
     `async with` can flush an AsyncSession of SQLAlchemy at its end."""
 

@@ -5,8 +5,6 @@ its COMMIT fail, so the mark and the release are left to that transaction. The h
 and releases afterwards. Nobody sees the end of one from `assert_on`, so it gets both at once.
 
 Nothing here sends on a hooked connection, because another thread or task may be using it."""
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 

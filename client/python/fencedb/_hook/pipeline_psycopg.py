@@ -3,20 +3,19 @@
 The server runs the same statements in the same order as without this file. psycopg's public
 `pipeline()` would send a Flush after its Sync, which stops the server's idle timeout. So this file
 uses private names of psycopg, and a psycopg that lacks one gets a round trip for each statement."""
-from __future__ import annotations
-
 import sys
 from collections import deque
+from collections.abc import Callable, Generator, Sequence
 from contextlib import suppress
 from functools import lru_cache, partial
 from types import FunctionType, MethodType
-from typing import Any, Callable, Generator, Sequence
+from typing import Any
 
 from .._connection import statements as sql
 from .._connection.postgresql import FATAL_ERROR, IDLE, INTRANS
 from .._runtime import worker
 
-Exchange = Generator[Any, Any, None]  # psycopg's `wait` runs it, with threads or with asyncio.
+Exchange = Generator[Any, Any]  # psycopg's `wait` runs it, with threads or with asyncio.
 # This is a statement of the hook's own, its values, and the function that gets its row or None.
 Assertion = tuple[sql.Sql, Sequence[object], Callable[[Any], None]]
 COMMAND_OK, TUPLES_OK = 1, 2  # These are libpq's statuses of a result.

@@ -1,11 +1,10 @@
 """One owner's part in one transaction of the application: its state, and what it means for a job.
 
 docs/internals/hooks.md draws the states."""
-from __future__ import annotations
-
 import logging
+from collections.abc import Callable
 from enum import Enum, auto
-from typing import Any, Callable, Protocol
+from typing import Any, Protocol
 
 from .._connection import statements as sql
 from .._connection.postgresql import BROKEN, INERROR, INTRANS

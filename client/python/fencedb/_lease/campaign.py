@@ -1,6 +1,4 @@
 """Waiting for a key: first in the session's queue, and then by polls in the key's line."""
-from __future__ import annotations
-
 import math
 from functools import partial
 

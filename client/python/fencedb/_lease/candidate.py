@@ -1,6 +1,4 @@
 """How an owner begins, and the claim, which takes a key without a campaign."""
-from __future__ import annotations
-
 from uuid import UUID
 
 from .._arguments import Duration, Key, key_text, seconds, text

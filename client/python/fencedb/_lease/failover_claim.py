@@ -3,8 +3,6 @@
 If the server has changed while the lease is trusted, and nothing has ended that lease, the former
 primary cannot have leased the key to anyone else. A claim of the next epoch tells the new one so.
 A claim that is sent in any other case can leave two processes believing that they own the key."""
-from __future__ import annotations
-
 from .._clock import now
 from .._connection import statements as sql
 from .._connection.connection import Connection

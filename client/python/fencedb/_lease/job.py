@@ -1,6 +1,4 @@
 """One run of a scheduled job. The database decides whether it is due, and whether it is done."""
-from __future__ import annotations
-
 from typing import Any
 
 Answer = dict[str, Any]

@@ -1,6 +1,4 @@
 """What a poll has found, and how to say that to a caller who did not get the key."""
-from __future__ import annotations
-
 from typing import Any
 
 from .._connection import statements as sql

@@ -1,6 +1,4 @@
 """Keeps a process from waiting for a lease of its own. A caller is a thread or a task."""
-from __future__ import annotations
-
 from contextvars import ContextVar
 
 from .._connection import statements as sql

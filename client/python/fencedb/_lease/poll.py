@@ -1,6 +1,4 @@
 """The statements of one poll for a key."""
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -1,7 +1,8 @@
 """Releases keys, leaves lines and cancels statements, in the background after a failure."""
 import math
+from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Callable, NamedTuple
+from typing import Any, NamedTuple
 
 from .._clock import now
 from .._connection import statements as sql

@@ -2,9 +2,9 @@
 import asyncio
 import json
 import math
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
-from typing import Callable, Iterator
 
 from .._clock import now
 from .._connection import statements as sql

@@ -1,13 +1,12 @@
 """What the leases of a session share. _session.py offers it with and without asyncio."""
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import math
 import weakref
+from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from functools import partial
-from typing import Any, Callable, Coroutine
+from typing import Any
 
 from .._arguments import Duration, connection_count, label_text, lease_seconds, stall_seconds
 from .._clock import now

@@ -1,11 +1,10 @@
 """Tells work that hangs from work that goes on."""
-from __future__ import annotations
-
 import math
 import sys
 import traceback
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Any, Callable, Iterator
+from typing import Any
 
 from .._clock import now
 from .._logger import describe, warn

@@ -1,12 +1,11 @@
 """What this process knows about its lease on one key. Nothing here asks the database."""
-from __future__ import annotations
-
 import logging
 import math
 import threading
+from collections.abc import Callable
 from contextlib import nullcontext
 from enum import Enum, auto
-from typing import Any, Callable, NamedTuple
+from typing import Any, NamedTuple
 
 from .._clock import now
 from .._errors import FenceError, Refused

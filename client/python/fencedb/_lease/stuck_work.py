@@ -4,7 +4,8 @@ import inspect
 import logging
 import math
 import threading
-from typing import Any, Callable
+from collections.abc import Callable
+from typing import Any
 
 from .._clock import now
 from .._current import unfenced

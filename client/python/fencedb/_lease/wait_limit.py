@@ -2,10 +2,8 @@
 
 Closing the connection instead would leave a backend behind for each call, for as long as a
 synchronous standby is absent."""
-from __future__ import annotations
-
 import math
-from typing import Callable
+from collections.abc import Callable
 
 from .._clock import now
 from .._runtime import Detached

@@ -1,11 +1,9 @@
 """The calls of a session that wait for the same key share one place in the key's line."""
-from __future__ import annotations
-
 import math
 import threading
 import weakref
+from collections.abc import Callable
 from contextlib import suppress
-from typing import Callable
 
 from .._clock import now
 from .._connection.secret import new_writer

@@ -1,6 +1,4 @@
 """For how long a leader or a member leaves a key alone after its work has failed."""
-from __future__ import annotations
-
 from .._clock import now
 from .._connection.transient_errors import is_disk_full
 

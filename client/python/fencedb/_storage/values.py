@@ -1,6 +1,4 @@
 """An owner's named values."""
-from __future__ import annotations
-
 from typing import Any
 
 from .._arguments import short_text

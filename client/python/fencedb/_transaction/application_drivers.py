@@ -5,8 +5,9 @@ its errors."""
 import inspect
 import sys
 import threading
+from collections.abc import Callable
 from contextlib import closing, suppress
-from typing import Any, Callable
+from typing import Any
 
 from .._connection.connection import first, is_a
 from .._connection.postgresql import IDLE

@@ -1,6 +1,4 @@
 """Recognizes transaction control in the application's SQL. It never tells a read from a write."""
-from __future__ import annotations
-
 import re
 from enum import Enum, auto
 from typing import Any, NamedTuple

@@ -2,9 +2,8 @@
 
 A broken connection no longer tells whether its transaction had ended. Nor can the server be asked:
 it may be down, and after a crash it gives the transaction's ID to another."""
-from __future__ import annotations
-
-from typing import Any, Callable
+from collections.abc import Callable
+from typing import Any
 
 from .._connection.connection import ENDED, Connection
 from .._connection.transient_errors import driver_error, has_transient_cause, one_line

@@ -1,8 +1,7 @@
 """The record of a job's transactions, from which job_verdict.py decides whether its run is done."""
-from __future__ import annotations
-
+from collections.abc import Iterable
 from enum import Enum, auto
-from typing import Any, Iterable
+from typing import Any
 
 from .._connection.statements import FINISH, STEP, Run
 from .._lease.job import Job

@@ -1,6 +1,4 @@
 """Decides whether a job whose work has returned is done, and marks it in the database."""
-from __future__ import annotations
-
 import logging
 from enum import Enum, auto
 

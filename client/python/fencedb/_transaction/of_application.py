@@ -1,6 +1,4 @@
 """A transaction that the application begins on its own connection, and gives to `assert_on`."""
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 from typing import Any

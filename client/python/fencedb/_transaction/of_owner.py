@@ -1,9 +1,8 @@
 """An owner's own transaction, with its silent rollbacks and unknown outcomes."""
-from __future__ import annotations
-
+from collections.abc import Sequence
 from contextlib import suppress
 from enum import Enum, auto
-from typing import Any, Sequence
+from typing import Any
 
 from .._connection import statements as sql
 from .._connection.connection import ENDED, Connection, first

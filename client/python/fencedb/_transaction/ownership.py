@@ -1,10 +1,9 @@
 """Calls as the owner of one key. _owner.py and _async_owner.py offer them."""
-from __future__ import annotations
-
 import math
 import os
+from collections.abc import Sequence
 from functools import partial
-from typing import Any, Sequence
+from typing import Any
 
 from .._arguments import Duration, timeout_seconds
 from .._clock import now

@@ -2,10 +2,9 @@
 
 Some of its methods are replaced. It stays the same object, so the checks of libraries and of its
 pool still hold."""
-from __future__ import annotations
-
+from collections.abc import Callable
 from functools import lru_cache, partial
-from typing import Any, Callable
+from typing import Any
 
 from .control import COMMIT, STATEMENT
 

@@ -1,11 +1,10 @@
 """Fence on the project's database, which is PostgreSQL or SQLite."""
-# mypy: disable-error-code="import,misc"
+# mypy: disable-error-code="import,misc,untyped-decorator"
 import functools
 import os
 import sqlite3
 from typing import Any
 
-import django
 import fencedb
 from django.core.management import CommandError
 from django.db import connection, connections
@@ -44,9 +43,6 @@ def call(function: str, *arguments: object) -> None:
 def prepare_sqlite(connection: Any, **_: object) -> None:
     if connection.vendor == "sqlite":
         fencedb.load(connection.connection)
-        if django.VERSION < (5, 1):  # it lacks the option "transaction_mode" of settings.py
-            connection._start_transaction_under_autocommit = (
-                lambda: connection.cursor().execute("BEGIN IMMEDIATE"))
 
 
 @receiver(post_migrate)

@@ -1,4 +1,4 @@
-# mypy: disable-error-code="import,misc"
+# mypy: disable-error-code="import,misc,untyped-decorator"
 from django.db import connection, transaction
 from django.http import HttpRequest, JsonResponse
 from django.shortcuts import get_object_or_404

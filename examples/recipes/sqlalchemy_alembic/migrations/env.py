@@ -1,8 +1,7 @@
-# mypy: disable-error-code=import
 from alembic import context
 from sqlalchemy import create_engine
 
-with create_engine(context.config.get_main_option("sqlalchemy.url")).connect() as connection:
+with create_engine(context.config.get_main_option("sqlalchemy.url", "")).connect() as connection:
     context.configure(connection=connection)
     with context.begin_transaction():
         context.run_migrations()

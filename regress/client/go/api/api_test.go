@@ -130,7 +130,7 @@ func TestARefusalHasItsCodeEndsTheContextAndHidesTheWriter(t *testing.T) {
 	s.equal([]any{refusal.Code, refusal.Detail["stored_epoch"]}, []any{"ZF001", 5})
 	s.is(owner.Context().Err(), context.Canceled)
 	s.is(owner.Err(), fencedb.ErrRefused)
-	s.is(cause(owner), owner.Err())
+	s.is(context.Cause(owner.Context()), owner.Err())
 	s.equal(strings.Contains(fmt.Sprintf("%v %+v %#v %#v", err, owner, owner, refusal), owner.Writer()), false)
 }
 

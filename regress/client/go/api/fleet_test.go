@@ -154,7 +154,7 @@ func TestFleetWritesWithTheWorksContextWhileItDrains(t *testing.T) {
 	m.is(m.Wait(), nil)
 	m.is(m.shard.Transact(m.work, selectOne), fencedb.ErrRefused)
 	m.is(actor.Context().Err(), context.Canceled)
-	m.is(cause(actor), fencedb.ErrRefused)
+	m.is(context.Cause(actor.Context()), fencedb.ErrRefused)
 }
 
 func TestFleetTakesTheDeadlineOfItsContextForAStop(t *testing.T) {

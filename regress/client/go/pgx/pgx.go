@@ -1,5 +1,6 @@
-// Package pgx opens a database with pgx 5. With Debian's libraries, scripts/go puts _debian in
-// its place. A build tag would not keep pgx 4 out of go.mod.
+//go:build !pgx4
+
+// Package pgx opens a database with pgx 5, or under the build tag pgx4 with pgx 4.
 package pgx
 
 import (

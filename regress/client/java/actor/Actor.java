@@ -64,7 +64,7 @@ final class Actor extends Handler {
         .lines()
         .map(Order::of)
         .forEach(actor::start);
-    var unused = actor.fence.session.waiters.close(); // Otherwise a release could let one win.
+    var _ = actor.fence.session.waiters.close(); // Otherwise a release could let one win.
     actor.kept.values().forEach(one -> one.release().run());
     System.exit(0);
   }

@@ -7,7 +7,6 @@ import pytest
 import variant
 from client.current_owner import stage
 from client.java.jdbc import orders
-from java_programs import jdk_tool
 from pooler import Pooler
 from psycopg.conninfo import conninfo_to_dict
 from sql_edition import INSTALLER
@@ -59,12 +58,10 @@ def test_through_pgbouncer(place, play):
              mode="prepareThreshold=0")
 
 
-@pytest.mark.long(but="newest_java")
-@pytest.mark.parametrize("pool, engine, jdk", zip(POOLS, ENGINES, ("jdbc", "boot4")),
-                         ids=["oldest_java", "newest_java"])
-def test_every_method_of_jdbc(pool, jdk, place, request):
-    command = [jdk_tool("java", jdk), *orders.command()[1:]]
-    with contextlib.closing(stage.Players(command)) as players:
+@pytest.mark.long(but="hikari")
+@pytest.mark.parametrize("pool, engine", list(zip(POOLS, ENGINES)))
+def test_every_method_of_jdbc(pool, place, request):
+    with contextlib.closing(stage.Players(orders.command())) as players:
         orders.play(request, players, "everyMethod", pool)
 
 

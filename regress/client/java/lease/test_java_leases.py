@@ -1,11 +1,11 @@
-"""Runs the cases of LeaseCases.java on the newest JDK, which has virtual threads."""
+"""Runs the cases of LeaseCases.java."""
 import contextlib
 import re
 from pathlib import Path
 
 import pytest
 import variant
-from java_programs import java_command, jdbc_url, jdk_tool
+from java_programs import java_command, jdbc_url
 from program import LONGEST, Program
 from sql_edition import INSTALLER, SqlServer
 from templates import released_database
@@ -18,8 +18,7 @@ LONG = {"testAttemptsToConnectThatHangAreSpacedButNotCapped": pytest.mark.long}
 
 @pytest.fixture(name="jvm", scope="module")
 def one_jvm():
-    _, *arguments = java_command("fencedb.LeaseCases", SOURCE, options=[f"-Dticks={TICKS}"])
-    command = jdk_tool("java", "boot4"), *arguments
+    command = java_command("fencedb.LeaseCases", SOURCE, options=[f"-Dticks={TICKS}"])
     with contextlib.closing(Program(command, takes_orders=True)) as program:
         yield program
 

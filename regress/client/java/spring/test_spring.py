@@ -9,7 +9,7 @@ import pytest
 from client import comparison
 from client.java.mutant import mutated
 from commands import succeed
-from java_programs import CLIENT, QUICK_START, class_path, java_command, jdk_tool
+from java_programs import CLIENT, QUICK_START, class_path, java_command
 from pghost import free_port
 from pgserver import TOP, Server
 from sql_edition import INSTALLER, SqlServer
@@ -53,7 +53,7 @@ def command(main, boot, options, keep=lambda jar: True):
     *_, path, _ = java_command(main, SHOP, libraries="boot3")
     folders = [one for one in path.split(":") if Path(one).is_dir()]
     jars = [jar for jar in class_path(boot).split(":") if keep(Path(jar).name)]
-    return [jdk_tool("java", boot), *QUICK_START, *options, "-cp", ":".join(folders + jars), main]
+    return ["java", *QUICK_START, *options, "-cp", ":".join(folders + jars), main]
 
 
 @contextlib.contextmanager

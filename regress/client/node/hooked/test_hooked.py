@@ -1,4 +1,4 @@
-"""followOwner, with the newest Node and libraries."""
+"""followOwner, with the frameworks and ORMs."""
 import contextlib
 import os
 import re
@@ -9,12 +9,12 @@ import pytest
 from client.current_owner.stage import CASES, EXPECTED_IN_LOG, Players, Stage, combinations
 from client.python.applications import address
 from commands import run
-from node_modules import generate_prisma, newest_node
+from node_modules import generate_prisma, link_frameworks
 from places import NOT_ON_SQLITE
 from pooler import Pooler
 from synchronous import Pair
 
-pytestmark = [pytest.mark.newest, EXPECTED_IN_LOG]
+pytestmark = EXPECTED_IN_LOG
 HERE = Path(__file__).parent
 LIBRARIES = [("pg", "pg_pipeline", "pg_wrapped", "drizzle", "kysely"), ("prisma", "pg_oldest"),
              ("knex", "typeorm", "typeorm_wrapped", "sequelize", "mikro_orm")]
@@ -22,16 +22,16 @@ LIBRARIES = [("pg", "pg_pipeline", "pg_wrapped", "drizzle", "kysely"), ("prisma"
 
 @pytest.fixture(name="node", scope="module")
 def node_with_libraries(tmp_path_factory):
-    """The command, and its environment."""
+    """The variables with which Node finds them."""
     folder = tmp_path_factory.mktemp("hooked")
-    node = newest_node(folder)
-    generate_prisma(node, Path(shutil.copy(HERE / "schema.prisma", folder)))
-    return node, {"NODE_PATH": str(folder / "node_modules")}
+    link_frameworks(folder)
+    generate_prisma(Path(shutil.copy(HERE / "schema.prisma", folder)))
+    return {"NODE_PATH": str(folder / "node_modules")}
 
 
 @pytest.fixture(name="players", scope="module")
 def players_between_cases(node):
-    with contextlib.closing(Players([node[0], HERE / "player.js"], node[1])) as players:
+    with contextlib.closing(Players(["node", HERE / "player.js"], node)) as players:
         yield players
 
 
@@ -46,8 +46,8 @@ def test_case(case, library, place, database, players, request):
 
 def assert_passes(node, program, place_address, **variables):
     variables |= {f"PG{name.upper()}": str(value) for name, value in place_address.items()}
-    status, output = run("timeout", "120", node[0], "--test-reporter=tap", HERE / f"{program}.js",
-                         env={**os.environ, **node[1], **variables})
+    status, output = run("timeout", "120", "node", "--test-reporter=tap", HERE / f"{program}.js",
+                         env={**os.environ, **node, **variables})
     assert status == 0 and re.search(r"^# pass [1-9]\d*\n# fail 0\n", output, re.M), output
 
 
@@ -67,11 +67,11 @@ def test_program(place, database, node, program):
     *(pytest.param(name, marks=pytest.mark.long) for name in ("driver", "faults"))])
 def test_the_oldest_pg(place, database, node, program, tmp_path):
     """The other programs use Prisma, whose adapter accepts only a pool of its own copy of pg."""
-    (tmp_path / "pg").symlink_to(Path(node[1]["NODE_PATH"], "pg-oldest"))
+    (tmp_path / "pg").symlink_to(Path(node["NODE_PATH"], "pg-oldest"))
     Stage(database)
     with Pooler(place.server) as pooler:
         assert_passes(node, program, address(place), POOLER=str(pooler.folder), OLDEST_PG="yes",
-                      NODE_PATH=f"{tmp_path}:{node[1]['NODE_PATH']}")
+                      NODE_PATH=f"{tmp_path}:{node['NODE_PATH']}")
 
 
 def test_a_loss_does_not_cancel_a_commit_that_waits_for_a_standby(node):

@@ -217,7 +217,7 @@ final class EntityCases extends Cases {
   private void assertSees(String change, Function<Cart, Object> getter, Object expected) {
     request(
         carts -> {
-          var unused = getter.apply(cart());
+          var _ = getter.apply(cart());
           Admin.SQL.update(change);
           carts.run(() -> assertThat(getter.apply(cart())).as(change).isEqualTo(expected));
         });

@@ -140,7 +140,7 @@ final class JobCases extends Cases {
               IntStream.range(0, 5)
                   .forEach(
                       one -> {
-                        var unused = catchThrowable(() -> charge(one == bad ? -1 : one));
+                        var _ = catchThrowable(() -> charge(one == bad ? -1 : one));
                       });
       for (int start = 0; start < 3; start++) {
         waitForRelease();

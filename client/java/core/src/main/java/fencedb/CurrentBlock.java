@@ -65,7 +65,7 @@ final class CurrentBlock {
         blocks.add(entry.block);
       }
     }
-    return blocks;
+    return List.copyOf(blocks);
   }
 
   /** Calls an action with these blocks current, and no others. */

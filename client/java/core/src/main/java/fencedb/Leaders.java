@@ -13,7 +13,7 @@ final class Leaders {
       throw Channel.closedError();
     }
     running.add(leader);
-    var unused = leader.start().thenRun(() -> forget(leader));
+    var _ = leader.start().thenRun(() -> forget(leader));
   }
 
   synchronized void close() {

@@ -68,7 +68,7 @@ final class BeanChecks
         MethodIntrospector.selectMethods(
             type, (ReflectionUtils.MethodFilter) FencedMethod::isFenced);
     for (Method method : fenced) {
-      var unused = new FencedMethod(method, type, context.getEnvironment());
+      var _ = new FencedMethod(method, type, context.getEnvironment());
       StaleEntities.warnOfParameters(method, type);
     }
     if (!fenced.isEmpty()) {

@@ -61,7 +61,7 @@ final class DataSourceHook
   @Override
   public void afterSingletonsInstantiated() {
     if (hasDataSource()) {
-      var unused = dataSource();
+      var _ = dataSource();
     }
   }
 

@@ -37,7 +37,7 @@ final class FencedAdvisor implements PointcutAdvisor, MethodInterceptor, Ordered
 
   /** Without a DataSource, an application's own Fence bean would take keys that fence nothing. */
   private static Fence findFence(ListableBeanFactory beans) {
-    var unused = beans.getBean(DataSourceHook.class).dataSource();
+    var _ = beans.getBean(DataSourceHook.class).dataSource();
     return beans.getBean(Fence.class);
   }
 

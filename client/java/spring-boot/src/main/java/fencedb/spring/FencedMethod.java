@@ -129,7 +129,7 @@ final class FencedMethod {
           throw new SQLException("naming a key needs no connection");
         };
     try (var fence = new Fence(never, Duration.ofSeconds(1), "check")) {
-      var unused = key(fence, key);
+      var _ = key(fence, key);
     }
   }
 

@@ -44,7 +44,7 @@ final class TickExpression {
         "its tick is SpEL, which would subtract these numbers; use T(java.time.LocalDate).parse");
     expression = Expressions.parse(text, method, TickExpression::checkBareWord);
     if (!text.contains("#")) {
-      var unused = evaluate(new Object[method.getParameterCount()]);
+      var _ = evaluate(new Object[method.getParameterCount()]);
     }
   }
 
@@ -56,7 +56,7 @@ final class TickExpression {
         "its tick is SpEL, such as \"today('Europe/Berlin')\" or \"#day\", and cannot use "
             + word.toStringAST());
     if (word.getChild(0) instanceof StringLiteral zone) {
-      var unused = FUNCTIONS.today(String.valueOf(zone.getLiteralValue().getValue()));
+      var _ = FUNCTIONS.today(String.valueOf(zone.getLiteralValue().getValue()));
     }
   }
 

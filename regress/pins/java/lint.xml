@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The formatter and the linters of scripts/java. They run on the JDK that scripts/deps installs. -->
+<!-- The formatter and the linters of scripts/java. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <parent>
@@ -12,7 +12,7 @@
   <packaging>pom</packaging>
 
   <properties>
-    <error-prone.version>2.53.0</error-prone.version>
+    <error-prone.version>2.54.0</error-prone.version>
     <format.version>1.37.0</format.version>
     <nullaway.version>0.14.4</nullaway.version>
   </properties>

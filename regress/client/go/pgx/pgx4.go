@@ -1,4 +1,5 @@
-// Package pgx opens a database with Debian's pgx 4.
+//go:build pgx4
+
 package pgx
 
 import (

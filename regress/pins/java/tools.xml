@@ -1,14 +1,14 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The Java libraries whose newest releases CI tests. scripts/raise-pins raises the properties. -->
+<!-- The drivers and schema tools that the tests use without the Java client. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <parent>
     <groupId>fence</groupId>
     <artifactId>pins</artifactId>
     <version>0</version>
-    <relativePath>java/pins.xml</relativePath>
+    <relativePath>pins.xml</relativePath>
   </parent>
-  <artifactId>newest-libraries</artifactId>
+  <artifactId>tools</artifactId>
   <packaging>pom</packaging>
 
   <properties>

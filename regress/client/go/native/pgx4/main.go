@@ -1,4 +1,4 @@
-// Runs one job through fencedb.Transact on Go 1.19 and pgx 4, and prints what Once returns.
+// Runs one job through fencedb.Transact on pgx 4, and prints what Once returns.
 package main
 
 import (
@@ -9,7 +9,6 @@ import (
 	"os"
 
 	"fencedb"
-	"github.com/jackc/pgconn"
 	"github.com/jackc/pgx/v4"
 	_ "github.com/jackc/pgx/v4/stdlib"
 )
@@ -24,7 +23,7 @@ func main() {
 	check(err)
 	defer session.Close()
 	store := func(ctx context.Context, owner *fencedb.Owner) error {
-		return fencedb.Transact[pgconn.CommandTag, pgx.Row](ctx, owner, conn.Begin,
+		return fencedb.Transact(ctx, owner, conn.Begin,
 			func(ctx context.Context, tx pgx.Tx) error {
 				_, err := tx.Exec(ctx, "INSERT INTO work(key) VALUES ('k')")
 				return err

@@ -1,9 +1,0 @@
-//go:build go1.20
-
-package fencedb
-
-import "context"
-
-func withCancelCause(parent context.Context) (context.Context, func(error)) {
-	return context.WithCancelCause(parent)
-}
