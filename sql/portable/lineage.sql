@@ -14,6 +14,7 @@ END $$;
 
 CREATE FUNCTION fence_internal.current_timeline() RETURNS bigint IMMUTABLE LANGUAGE plpgsql AS $$
 DECLARE
+  aurora regprocedure;
   instance text;
 BEGIN
   IF pg_is_in_recovery() THEN  -- a plan made now could outlive a promotion
@@ -21,8 +22,9 @@ BEGIN
   END IF;
   BEGIN
     -- Aurora refuses the WAL functions. After a failover or a restore, another instance writes.
-    IF to_regprocedure('aurora_db_instance_identifier()') IS NOT NULL THEN
-      EXECUTE 'SELECT aurora_db_instance_identifier()' INTO instance;
+    aurora := to_regprocedure('aurora_db_instance_identifier()');
+    IF aurora IS NOT NULL THEN
+      EXECUTE 'SELECT ' || aurora INTO instance;
       RETURN hashtextextended(instance, 0) & 9223372036854775807;
     END IF;
     RETURN ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint;
