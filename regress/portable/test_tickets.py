@@ -129,7 +129,7 @@ def test_a_deadlock_behind_the_first_waiter_ends_only_the_waiter_that_is_in_it(s
     holder = scene.connect()
     assert scene.run(holder, "SET deadlock_timeout = '1h'", "BEGIN",
                      "SELECT fence.fence_lock('n', {key})") is None
-    first = Waiter(scene, "SET deadlock_timeout = 10", **LOCK)
+    first = Waiter(scene, "SET deadlock_timeout = 10", "BEGIN", **LOCK)
     sql_server.sql("REVOKE SET ON PARAMETER deadlock_timeout FROM app")
     second = Waiter(scene, "BEGIN; SELECT pg_advisory_xact_lock(1)", wait_ms=20_000, **LOCK)
     assert scene.run(holder, "SELECT pg_advisory_xact_lock(1)", "COMMIT") is None

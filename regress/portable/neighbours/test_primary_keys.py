@@ -38,6 +38,12 @@ class Installed(Database):
             self.execute(SUPERUSER, release.create_extension(server, version))
         elif version:
             install_release(self, version)
+        # The extension refuses every call on these formats until they are upgraded.
+        self.must_upgrade = edition == "extension" and version in ("0.1.0", "0.2.0", "0.3.0")
+        if not self.must_upgrade:
+            self.grant()
+
+    def grant(self) -> None:
         self.execute(self.admin, f"SELECT fence_grant_writer('{APP}', namespace)"
                                  " FROM unnest('{NULL, orders}'::text[]) AS namespace")
 
@@ -53,6 +59,8 @@ def test_every_logged_table_has_one(server: SqlServer, edition: str, versions: l
     for version in versions:
         old = Installed(server, edition, version)
         old.execute(old.admin, old.upgrade)
+        if old.must_upgrade:
+            old.grant()
         assert (old.keyless(), old.rows(SUPERUSER, GRANTS)) == (set(), new.rows(SUPERUSER, GRANTS))
 
 
