@@ -28,8 +28,9 @@ def test_apsw_stores_the_block_after_a_refused_one(db, tmp_path):
 
 
 def test_jdbc_lists_columns_once_fence_is_loaded_and_needs_begin_after_zf009(db, tmp_path):
-    output = succeed("java", "-cp", jar("sqlite-jdbc"), Path(__file__).with_name("SqliteJdbc.java"),
-                     tmp_path / "app.db", EXTENSION, REFUSED)
+    output = succeed("java", "--enable-native-access=ALL-UNNAMED", "-cp", jar("sqlite-jdbc"),
+                     Path(__file__).with_name("SqliteJdbc.java"), tmp_path / "app.db", EXTENSION,
+                     REFUSED)
     assert output.splitlines() == ["false true ZF003 false", "false true ZF003 true"]
     assert db.execute("SELECT * FROM note").fetchall() == [("false",)]
 

@@ -83,7 +83,7 @@ def jdbc_url(dsn: str) -> str:
     """The one host, database, user and password of a connection string or URL of libpq."""
     parts = {name: str(value) for name, value in conninfo_to_dict(dsn).items()}
     host, port = parts["host"], parts["port"]
-    query = {name: parts[name] for name in ("user", "password") if name in parts}
+    query: dict[str, str] = {name: parts[name] for name in ("user", "password") if name in parts}
     if host.startswith("/"):
         query |= {"socketFactory": "org.newsclub.net.unix.AFUNIXSocketFactory$FactoryArg",
                   "socketFactoryArg": f"{host}/.s.PGSQL.{port}", "sslmode": "disable"}

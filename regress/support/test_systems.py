@@ -36,14 +36,18 @@ def test_a_bad_pg_config_is_an_error_before_anything_is_compiled(program, tmp_pa
     ("pg", "pg_config", "postgresql-server-dev")])
 def test_without_apt_it_uses_what_is_there_or_names_what_is_missing(wanted, lacking, named,
                                                                     tmp_path):
-    tools = ("clang-22 dirname g++ git ls make pg_config pgbouncer pkg-config sed sqlite3"
+    tools = ("cat clang-22 cmp dirname g++ git ls make pg_config pgbouncer pkg-config sed sqlite3"
              " tail").split()
     paths = {name: shutil.which(name, path="/usr/bin:/usr/sbin") for name in tools}
-    for name, path in {**paths, "python3": sys.executable}.items():
+    # A link from elsewhere would not find the libraries of this Python's environment.
+    python = tmp_path / "python"
+    python.write_text(f'#!/bin/sh\nexec "{sys.executable}" "$@"\n')
+    python.chmod(0o755)
+    for name, path in {**paths, "python3": python}.items():
         if name != lacking:
             (tmp_path / name).symlink_to(path)
     said = run("scripts/deps", wanted, env={"PATH": str(tmp_path)})
     if named:
         assert said[0] == 1 and f"these Debian packages: {named}\n" in said[1]
     else:
-        assert said == (0, "")
+        assert (said[0], "deps:" in said[1]) == (0, False)

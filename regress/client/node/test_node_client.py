@@ -122,7 +122,7 @@ def test_another_driver_is_told_of_the_supported_ones(tmp_path, runtime, driver,
             const { load } = require('fencedb'), { DatabaseSync } = require('node:sqlite');
             require('assert').throws(() => load(new DatabaseSync(':memory:')), /allowExtension/);
             load(new DatabaseSync(':memory:', { allowExtension: true }));""")
-        succeed("timeout", "120", variant.built(runtime), tmp_path / "load.cjs")
+        succeed("timeout", "120", "node", tmp_path / "load.cjs")
 
 
 @pytest.mark.lint

@@ -219,7 +219,7 @@ func (o *order) answer() {
 	if result, err := o.obey(); err == nil {
 		fmt.Println(o.id, "ok", result)
 	} else {
-		fmt.Println(o.id, "error", kindOf(err), codeOf(err), err)
+		fmt.Println(o.id, "error", kindOf(err), codeOf(err), strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
 }
 

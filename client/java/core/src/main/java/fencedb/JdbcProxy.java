@@ -273,14 +273,12 @@ final class JdbcProxy implements InvocationHandler {
       return method.invoke(target, arguments);
     } catch (ReflectiveOperationException e) {
       Throwable thrown = e instanceof InvocationTargetException ? e.getCause() : e;
-      if (thrown instanceof SQLException checked) {
-        throw checked;
-      } else if (thrown instanceof RuntimeException unchecked) {
-        throw unchecked;
-      } else if (thrown instanceof Error error) {
-        throw error;
+      switch (thrown) {
+        case SQLException checked -> throw checked;
+        case RuntimeException unchecked -> throw unchecked;
+        case Error error -> throw error;
+        case null, default -> throw new UndeclaredThrowableException(thrown);
       }
-      throw new UndeclaredThrowableException(thrown);
     }
   }
 

@@ -58,7 +58,7 @@ final class PgjdbcAdapter {
       for (Object one = first.get(statement.unwrap(type)); one != null; one = get(one, "Next")) {
         results.add(Objects.requireNonNullElse(get(one, "ResultSet"), get(one, "UpdateCount")));
       }
-      return results;
+      return List.copyOf(results);
     } catch (ReflectiveOperationException | SQLException | RuntimeException e) {
       return List.of();
     }
