@@ -247,7 +247,7 @@ struct RowsTable : VirtualTable {
     if (memory == nullptr) {
       return SQLITE_NOMEM;
     }
-    *cursor = &(new (memory) typename Table::Cursor)->base;
+    *cursor = &(new (memory) Table::Cursor)->base;
     return SQLITE_OK;
   }
 
