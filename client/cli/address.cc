@@ -175,14 +175,14 @@ std::string checked_for_stray_password(const std::string& url) {
   };
   // The name of a socket can contain an @.
   bool stray = (has(host, "@") && host[0] != '@' && !has(host, ",@") && !has(host, "/")) ||
-               (has(settings["dbname"], "@") &&
-                settings["port"].find_first_not_of("0123456789, ") != std::string::npos);
+               settings["port"].find_first_not_of("0123456789, ") != std::string::npos;
   for (const auto& [name, value] : settings) {
     stray = stray || (!has(name, "password") && name != "options" && has(value, "password="));
   }
   if (stray) {
     throw ProgrammingError(
-        "invalid PostgreSQL address; hint: in a URL, percent-encode any %, /, @ or & in the "
+        "invalid PostgreSQL address; hint: write a URL as "
+        "postgresql://USER:PASSWORD@HOST:PORT/DATABASE, percent-encode any %, /, @ or & in the "
         "password, and write parameters as ?NAME=VALUE&NAME=VALUE; separate keywords with spaces");
   }
   return url;

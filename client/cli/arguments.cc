@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <charconv>
 #include <cstdlib>
+#include <cstring>
 
 #include "client/cli/address.h"
 #include "client/cli/text.h"
@@ -28,6 +29,12 @@ namespace {
 // A mistyped --url can hold a password.
 std::string without_value(const std::string& word) {
   return word.substr(0, word.find_first_of("=:"));
+}
+
+// After `--tick $EMPTY`, the address would become that option's value, which messages quote.
+bool passes_address(std::string_view word) {
+  return word == "--url" || word == "-d" ||
+         (word.starts_with('-') && (word.contains("://") || word.contains("password")));
 }
 
 // Why getopt_long has just refused the word.
@@ -115,9 +122,14 @@ void Arguments::parse(int count, char** words) {
                                    [&](const Flag& one) { return one.letter == letter; });
     if (letter == 1) {
       operands_.push_back(word);
+    } else if (flag != flags.end() && optarg != nullptr && passes_address(optarg)) {
+      reject(fault_in(without_value(word), true));
     } else if (flag != flags.end()) {
       given_[flag->name] = {word[1] == '-' ? without_value(word) : std::string{'-', flag->letter},
                             Value(optarg).text()};
+      if (flag->name == std::string_view("url")) {
+        std::memset(optarg, 'x', std::strlen(optarg));  // Otherwise ps would show a password.
+      }
     } else if (fault.empty()) {
       fault = fault_in(word, letter == ':');
       faulty_word = word;

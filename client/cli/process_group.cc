@@ -8,6 +8,7 @@
 
 #include <atomic>
 #include <csignal>
+#include <set>
 
 #include "client/src/doorbell.h"
 
@@ -15,7 +16,9 @@ namespace fence::cli {
 
 struct ProcessGroup::Shared {
   std::atomic<Instant> deadline = Instant::max();
-  std::atomic<pid_t> group = 0;
+  std::atomic<pid_t> group = 0;  // which the command leads
+  std::atomic<pid_t> session = 0;
+  const pid_t runner = getpid();
   std::atomic<bool> missed_deadline = false;
   std::atomic<int> start_error = 0;
 };
@@ -112,20 +115,22 @@ ProcessGroup::ProcessGroup(bool single_child) : single_child_(single_child) {
              "socketpair");
   doorbell = new Doorbell;
   std::signal(SIGCHLD, note);
+  // A warning that nobody reads must not end the run. The command would inherit SIG_IGN.
+  handle_unless_ignored(SIGPIPE, [](int /*number*/) {});
   const SignalsBlocked blocked;  // for good in the watchdog
   watchdog_ = fork();
   check_call(watchdog_ >= 0, "fork");
   if (watchdog_ == 0) {
+    setsid();  // Otherwise whoever kills our group or session would kill the watchdog too.
     close(ends[1]);
     watch(ends[0]);
   }
-  setpgid(watchdog_, watchdog_);  // out of reach of a SIGSTOP or SIGKILL to our group
   close(ends[0]);
   lifeline_ = ends[1];
 }
 
 ProcessGroup::~ProcessGroup() {
-  signal(SIGKILL);
+  kill_all();
   if (watchdog_ != 0) {
     kill(watchdog_, SIGKILL);
     waitpid(watchdog_, nullptr, 0);
@@ -147,10 +152,32 @@ void ProcessGroup::watch(int lifeline) const {
     pollfd readable{lifeline, POLLIN, 0};
     poll(&readable, 1, static_cast<int>(std::max(nap_until(deadline), Duration(1)).count()));
   }
-  if (const pid_t group = shared_->group; group != 0) {
-    kill(-group, SIGKILL);
-  }
+  kill_all();
   _exit(0);
+}
+
+std::vector<Process> ProcessGroup::processes() const {
+  const pid_t group = shared_->group;
+  const pid_t session = shared_->session;
+  return group == 0 ? std::vector<Process>()
+                    : processes_in(session, session == group ? 0 : shared_->runner);
+}
+
+void ProcessGroup::signal_all(int number) const {
+  std::set<pid_t> groups = {shared_->group};
+  for (const Process& one : processes()) {
+    groups.insert(one.group);
+  }
+  groups.erase(0);
+  for (const pid_t group : groups) {
+    kill(-group, number);
+  }
+}
+
+// A process can make a new group between the search and the signal, so this searches twice.
+void ProcessGroup::kill_all() const {
+  signal_all(SIGKILL);
+  signal_all(SIGKILL);
 }
 
 void ProcessGroup::set_deadline(Instant deadline) {
@@ -159,9 +186,11 @@ void ProcessGroup::set_deadline(Instant deadline) {
   }
   if (now() >= deadline) {
     shared_->missed_deadline = true;
-    signal(SIGKILL);  // in case the watchdog was killed
+    kill_all();  // in case the watchdog was killed
   }
 }
+
+bool ProcessGroup::missed_deadline() const { return shared_->missed_deadline; }
 
 int ProcessGroup::start_error() const { return shared_->start_error; }
 
@@ -188,9 +217,10 @@ void ProcessGroup::start(std::vector<std::string> command, std::vector<std::stri
   terminal_ = open("/dev/tty", O_RDWR | O_CLOEXEC);
   // In a pipeline another program may need the terminal: then the command gets it on first use.
   wants_terminal_ = isatty(STDIN_FILENO) != 0 && isatty(STDOUT_FILENO) != 0;
-  // Orphans of the group become our children, so that we can wait for all of it.
+  // The command's orphans become our children, so that we can find them and wait for them.
   check_call(prctl(PR_SET_CHILD_SUBREAPER, 1) == 0, "prctl");
-  const pid_t parent = getpid();
+  int placed[2];  // It reads end-of-file once the command has its own group.
+  check_call(pipe2(placed, O_CLOEXEC) == 0, "pipe");
   const SignalsBlocked blocked;
   for (const int number : forwarded) {
     handle_unless_ignored(number, note);
@@ -198,20 +228,36 @@ void ProcessGroup::start(std::vector<std::string> command, std::vector<std::stri
   const pid_t child = fork();
   check_call(child >= 0, "fork");
   if (child == 0) {
+    leave_our_group();
+    close(placed[1]);
     for (const int number : forwarded) {
       handle_unless_ignored(number, SIG_DFL);
     }
     blocked.restore();
-    execute(words.data(), environment.data(), parent);
+    execute(words.data(), environment.data());
   }
-  setpgid(child, child);  // as the child does: either may come first
+  close(placed[1]);
+  char unused = 0;
+  check_call(read(placed[0], &unused, 1) == 0, "read");
+  close(placed[0]);
   group_ = child;
 }
 
-// Runs between fork and exec of a process with threads, so it must not allocate or lock.
-void ProcessGroup::execute(char** command, char** variables, pid_t parent) const {
-  setpgid(0, 0);
+// A session also holds the groups that the command makes, as timeout(1) does. But a new session
+// would have no terminal.
+void ProcessGroup::leave_our_group() const {
+  if (terminal_ < 0) {
+    setsid();
+  } else {
+    setpgid(0, 0);
+  }
+  shared_->session = getsid(0);
   shared_->group = getpid();
+}
+
+// Runs between fork and exec of a process with threads, so it must not allocate or lock.
+void ProcessGroup::execute(char** command, char** variables) const {
+  const pid_t parent = shared_->runner;
   prctl(PR_SET_PDEATHSIG, SIGKILL);  // in case the watchdog is killed together with the parent
   if (getppid() != parent || now() >= shared_->deadline.load()) {
     shared_->missed_deadline = true;
@@ -237,6 +283,7 @@ bool ProcessGroup::supervise() {
       forward(number);
     }
   }
+  was_stopped_ = status_ ? was_stopped_ : last_ending != 0;
   int how = 0;
   for (pid_t child = 0; (child = waitpid(-1, &how, WNOHANG | WUNTRACED)) > 0;) {
     if (child == watchdog_ && !WIFSTOPPED(how)) {
@@ -244,15 +291,15 @@ bool ProcessGroup::supervise() {
     } else if (child == group_ && WIFSTOPPED(how)) {
       follow_stop(WSTOPSIG(how));
     } else if (child == group_) {
-      missed_deadline_ = shared_->missed_deadline;
-      was_asked_to_end_ = last_ending != 0;
+      wants_terminal_ = false;
+      pass_terminal(group_, getpgrp());
       status_ = WIFEXITED(how) ? WEXITSTATUS(how) : 128 + WTERMSIG(how);
     }
   }
   siginfo_t unused;
-  if (status_ && waitid(P_PGID, group_, &unused, WEXITED | WNOHANG | WNOWAIT) != 0) {
-    signal(SIGKILL);  // reaches members whose parent has left the group
-    pass_terminal(group_, getpgrp());
+  if (status_ && waitid(P_PGID, group_, &unused, WEXITED | WNOHANG | WNOWAIT) != 0 &&
+      processes().empty()) {
+    was_asked_to_end_ = last_ending != 0;
     shared_->group = group_ = 0;
   }
   return group_ != 0;

@@ -1,4 +1,4 @@
-// The command of `fence run`: a process group that does not outlive this process or a deadline.
+// The command of `fence run`: its processes do not outlive this process or a deadline.
 #ifndef FENCE_CLI_PROCESS_GROUP_H
 #define FENCE_CLI_PROCESS_GROUP_H
 
@@ -8,12 +8,14 @@
 #include <string>
 #include <vector>
 
+#include "client/cli/processes.h"
 #include "client/src/clock.h"
 #include "fence/session.h"
 
 namespace fence::cli {
 
-// A process can have one. Failed system calls throw std::system_error.
+// "The group" is the command and all that it starts, apart from what moves to another session. A
+// process can have one. Failed system calls throw std::system_error.
 class ProcessGroup {
  public:
   // Forks the watchdog, a process that kills the group at the deadline or when this process dies.
@@ -28,8 +30,8 @@ class ProcessGroup {
 
   // When the group is to get SIGKILL. Set it before start(), and move it as often as needed.
   void set_deadline(Instant deadline);
-  // Whether the deadline passed before the command was seen to end.
-  bool missed_deadline() const { return missed_deadline_; }
+  // Whether the deadline passed before the group was seen to end.
+  bool missed_deadline() const;
 
   // Until start(), a signal that would end this process cancels instead. Another one ends it, if it
   // comes at least a second later.
@@ -38,21 +40,25 @@ class ProcessGroup {
   static void end_by_signal();
 
   // Starts the command, found in PATH. variables: NAME=VALUE, added to the environment. From now
-  // on, signals to this process are forwarded to the group by supervise().
+  // on, signals to this process are forwarded by supervise(), to the command's own process group.
   void start(std::vector<std::string> command, std::vector<std::string> variables);
   // Forwards signals, follows job control and reaps. Returns false once the whole group is gone.
   bool supervise();
   // Sleeps until supervise() has work, wake() is called, or `end`.
   static void wait(Instant end);
   static void wake();
-  void signal(int number) const;
+  // Those of the group that still run.
+  std::vector<Process> processes() const;
+  void signal_all(int number) const;
 
   // Of the command, once it has ended: its exit status, 128 plus the number of the signal that
   // killed it, 127 if it was not found, or 126 if it could not be run.
   std::optional<int> status() const { return status_; }
-  // Whether the command was still running when this process got a signal that ends a process by
+  // Whether the group was still running when this process got a signal that ends a process by
   // default. Then even a status of 0 does not show that its work is done.
   bool was_asked_to_end() const { return was_asked_to_end_; }
+  // Whether that signal came before the command itself had ended.
+  bool was_stopped() const { return was_stopped_; }
   // Whether this process has got such a signal at any time.
   static bool has_ending_signal();
   // The errno with which the command could not be run, or 0.
@@ -62,7 +68,10 @@ class ProcessGroup {
   struct Shared;
 
   [[noreturn]] void watch(int lifeline) const;
-  [[noreturn]] void execute(char** command, char** variables, pid_t parent) const;
+  [[noreturn]] void execute(char** command, char** variables) const;
+  void leave_our_group() const;
+  void signal(int number) const;
+  void kill_all() const;
   void forward(int number) const;
   void follow_stop(int number);
   bool pass_terminal(pid_t from, pid_t to) const;
@@ -75,8 +84,8 @@ class ProcessGroup {
   int terminal_ = -1;
   bool wants_terminal_ = false;
   bool must_continue_ = false;
-  bool missed_deadline_ = false;
   bool was_asked_to_end_ = false;
+  bool was_stopped_ = false;
   std::optional<int> status_;
 };
 

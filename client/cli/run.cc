@@ -196,32 +196,60 @@ Instant kill_time(const Owner& owner, Duration lease) {
   return before + owner.remaining() - lease / 10;
 }
 
-// Returns when the group is gone, with the loss if that came before the command's end. What the
-// command leaves behind in its group is ended in the same way as after a loss.
-std::optional<Error> supervise(ProcessGroup* group, const Owner& owner, Duration lease,
-                               std::optional<ProgressFile>& file) {
+struct Outcome {
+  std::optional<Error> loss;
+  // The processes that outlived the command and had to be terminated, or empty.
+  std::string cut_short;
+};
+
+std::string listed(const std::vector<Process>& processes) {
+  constexpr size_t most = 10;
+  std::string names;
+  for (size_t i = 0; i < std::min(processes.size(), most); ++i) {
+    names +=
+        (i == 0 ? "" : ", ") + processes[i].name + " (" + std::to_string(processes[i].id) + ")";
+  }
+  return names + (processes.size() > most ? " and more" : "");
+}
+
+// Returns when the group is gone. What outlives the command may still be a part of its work, such
+// as a compressor behind a pipe, so it gets some time under the key.
+Outcome supervise(ProcessGroup* group, const Owner& owner, Duration lease,
+                  std::optional<ProgressFile>& file) {
   const Duration nap = file ? std::min(lease / 20, longest_progress_poll) : lease / 20;
   const Duration grace =
       std::min<Duration>(lease - loss_after(lease) - lease / 10, std::chrono::seconds(10));
-  std::optional<Error> loss;
-  std::optional<Instant> end;
+  Outcome outcome;
+  std::optional<Error>& loss = outcome.loss;
+  std::optional<Instant> term_at;
+  std::optional<Instant> kill_at;
   do {
     const Instant before = now();
-    if (file && file->has_changed()) {
+    const bool has_just_ended = group->status() && !term_at;
+    if (has_just_ended || (file && file->has_changed())) {
       owner.progress();
     }
+    if (has_just_ended) {
+      term_at = before + (group->status() == 0 ? lease : grace);
+    }
     const Instant limit = kill_time(owner, lease);
-    loss = group->status() ? loss : owner.loss();
-    if (!end && (loss || group->status())) {
-      end = before + grace;
-      group->signal(SIGTERM);
+    loss = loss || !kill_at ? owner.loss() : loss;
+    if (!kill_at &&
+        (loss || (term_at && (before >= *term_at || ProcessGroup::has_ending_signal())))) {
+      // Whoever stops the command expects its processes to be terminated.
+      outcome.cut_short = loss || group->was_stopped() ? "" : listed(group->processes());
+      kill_at = before + grace;
+      group->signal_all(SIGTERM);
     }
     // After a refusal the key is gone already, and the command may as well clean up.
     const bool refused = loss && loss->code() != Code::none;
-    group->set_deadline(refused ? *end : std::min(limit, end.value_or(limit)));
+    group->set_deadline(refused ? *kill_at : std::min(limit, kill_at.value_or(limit)));
     ProcessGroup::wait(before + nap);
   } while (group->supervise());
-  return loss;
+  if (!kill_at && group->missed_deadline()) {
+    loss = Refused("the lease was not renewed in time and may expire");
+  }
+  return outcome;
 }
 
 // Outlasts a short outage, since without the record the next host runs the job again.
@@ -272,11 +300,14 @@ Exit run_as_owner(ProcessGroup* group, Owner* owner, Engine engine, const Argume
   }
   group->set_deadline(kill_time(*owner, plan.session.lease));
   group->start(command, variables_of(*owner, arguments.url()));
-  std::optional<Error> loss = supervise(group, *owner, plan.session.lease, file);
-  if (!loss && group->missed_deadline()) {
-    loss = Refused("the lease was not renewed in time and may expire");
+  const auto [loss, cut_short] = supervise(group, *owner, plan.session.lease, file);
+  int status = group->status().value();
+  if (!cut_short.empty()) {
+    warn(arguments, "terminated what the command left running: " + cut_short +
+                        "; hint: let the command wait for these processes or end them, or start "
+                        "them with setsid if they do not need the key");
+    status = status == 0 ? static_cast<int>(Exit::failed) : status;
   }
-  const int status = group->status().value();
   if (!loss && status == 0 && plan.is_scheduled()) {
     if (group->was_asked_to_end()) {
       warn(arguments,

@@ -73,12 +73,25 @@ size_t literal_length(const std::string& path) {
   return length;
 }
 
+// SQLAlchemy reads sqlite:///app.db as a relative path.
+bool may_be_meant_as_relative(const std::string& absolute) {
+  std::error_code ignored;
+  return !fs::exists(absolute, ignored) &&
+         (absolute.starts_with("/.") || fs::exists(absolute.substr(1), ignored));
+}
+
+bool has_space_around(const std::string& name) {
+  const std::string_view spaces = " \t\r\n";
+  return !name.empty() && (spaces.contains(name.front()) || spaces.contains(name.back()));
+}
+
 // rest: what follows the scheme.
 Place locate_file(std::string rest) {
   if (literal_length(rest) == 0) {
     skip("file:", &rest);
   }
   // Drivers agree that sqlite://app.db is relative, since a file has no host.
+  const bool has_three_slashes = rest.starts_with("///");
   if (skip("//", &rest)) {
     if (skip("localhost/", &rest)) {
       rest.insert(0, "/");
@@ -97,6 +110,18 @@ Place locate_file(std::string rest) {
   const std::string path = rest.substr(0, literal) + decoded(rest.substr(literal, query - literal));
   if (path.empty() || path == ":memory:" || path == "/:memory:") {
     reject_memory();
+  }
+  // In a second file, each key would have a second owner.
+  if (has_space_around(rest.substr(0, query))) {
+    throw ProgrammingError(
+        "the path in a sqlite: URL must not begin or end with white space; hint: a file with "
+        "Windows line endings adds a carriage return to each value");
+  }
+  if (has_three_slashes && may_be_meant_as_relative(path)) {
+    throw ProgrammingError(
+        "three slashes in a sqlite: URL begin an absolute path, unlike in SQLAlchemy, and that "
+        "file "
+        "does not exist; hint: use sqlite:relative.db or sqlite:/absolute.db");
   }
   // Later connections must find the same file, wherever the process has gone by then.
   place.name = fs::absolute(path);

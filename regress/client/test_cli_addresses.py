@@ -77,7 +77,7 @@ def test_no_error_shows_a_password(tls):
                     f"jdbc:postgresql://{at}/fence;password=hush", f"mysql://app:hush@{at}/fence",
                     f"jdbc:postgresql://{at}/fence?password=a&hush=b",
                     f"postgresql+psycopg://app:hush/a@{at}/fence",
-                    f"postgresql://app:a@hush@{at}/fence"):
+                    f"postgresql://app:a@hush@{at}/fence", "postgresql://app:hush/fence"):
         assert "hush" not in fence(f"status -d {shlex.quote(address)}", status=2)
     for misplaced in "", "status --url":
         assert "hush" not in fence(f"{misplaced}postgresql://app:hush@{at}/fence", status=2)
@@ -117,3 +117,45 @@ def test_a_url_with_another_drivers_parameters(url):
     for name in "unheard_of", "sslaccept":
         said = fence(f"status -d {url}&{name}=other", status=2)
         assert f'libpq has no parameter "{name}"' in said
+
+
+@pytest.mark.parametrize("line", [
+    "run n k --tick --url=postgresql://app:hush@localhost/db -- true",
+    "run n k --label -dpostgresql://app:hush@localhost/db -- true",
+    "run n k --wait --url postgresql://app:hush@localhost/db -- true",
+    "status --timeout '--url=host=localhost password=hush'"])
+def test_an_empty_variable_does_not_make_the_address_a_value(line):
+    said = fence(line, status=2)
+    assert "requires a value" in said and "hush" not in said
+
+
+@pytest.mark.parametrize("option", ["--url ", "--url=", "-d", "-d "])
+def test_ps_does_not_show_the_address(tls, option):
+    said = fence_run(f"run n k {option}{shlex.quote(tls.url())} --label -daily --"
+                     " sh -c 'cd /proc; for p in $(cat $PPID/task/$PPID/children) $PPID;"
+                     " do cat $p/cmdline; done'")
+    assert said.count("-daily") == 2 and tls.password not in said
+
+
+@pytest.mark.parametrize("url, cause", [
+    ("sqlite:app.db\r", "white space"), ("sqlite: app.db", "white space"),
+    ("sqlite:app.db ?mode=rwc", "white space"), ("sqlite:///fence-data/app.db", "three slashes"),
+    ("sqlite:///./fence-data/new.db", "three slashes")])
+def test_a_url_that_would_name_a_second_file_is_refused(url, cause, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "fence-data").mkdir()
+    fence("install -d sqlite:fence-data/app.db")
+    monkeypatch.setenv("FENCE_URL", url)
+    assert cause in fence("install", status=2)
+    assert list(tmp_path.glob("*.db*")) == []
+
+
+@pytest.mark.parametrize("url, name", [
+    ("sqlite:my app.db", "my app.db"), ("sqlite:app.db%20", "app.db "),
+    ("sqlite://{}/new.db", "new.db"), ("sqlite:///{}/.new.db", ".new.db"),
+    ("sqlite:./new.db", "new.db")])
+def test_the_nearest_urls_name_their_files(url, name, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("FENCE_URL", url.format(tmp_path))
+    fence("install")
+    assert (tmp_path / name).exists()

@@ -1,9 +1,6 @@
 """`fence run` on both engines, with real commands, signals and terminals."""
 import contextlib
 import json
-import os
-import pty
-import select
 import shlex
 import signal
 import socket
@@ -12,26 +9,14 @@ import sys
 from pathlib import Path
 
 import pytest
-from client.command import FENCE, LEASE, LOOP, await_waiters, fence_run, started, status_of
+from client.command import (FENCE, LEASE, LOOP, SURVIVORS, Shell, await_waiters, fence_run, started,
+                            state_of, status_of, survivors)
 from databases import one
 from log_file import new_writer
 from places import AND_SQL_EDITION, NOT_ON_SQLITE, ON_SQLITE
 from program import LONGEST, wait_until
 
 STUBBORN = "trap '' TERM; " + LOOP.replace("& echo", "& trap 'echo got TERM' TERM; echo")
-# Prints those of `pids` that are neither gone nor zombies.
-SURVIVORS = ("for p in $(cat pids); do grep -s '^State:.[^ZX]' /proc/$p/status; done;"
-             " echo successor $FENCE_EPOCH")
-
-
-def state_of(pid):
-    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-        return Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][0]
-    return "X"
-
-
-def survivors():
-    return [pid for pid in Path("pids").read_text().split() if state_of(pid) not in "ZX"]
 
 
 def assert_succeeds_alone(successor):
@@ -192,23 +177,6 @@ def test_with_single_child_the_command_decides_what_its_children_get(run, databa
     assert "child got TERM" in program.said()
 
 
-@ON_SQLITE
-def test_what_the_command_leaves_behind_ends_before_the_release(run, database):
-    slow = "trap 'echo got TERM; until [ -e clean ]; do sleep 0.02; done; exit' TERM; " + LOOP
-    first = run(f"sh -c {shlex.quote(slow)} & until [ -e end ]; do sleep 0.02; done", "--lease=1h")
-    started(first)
-    successor = run(SURVIVORS)
-    await_waiters(database, 1)
-    Path("end").touch()
-    first.wait_until_it_says("got TERM")
-    assert database.rows("SELECT epoch, waiters FROM fence_leases") == [(1, 1)]
-    Path("clean").touch()
-    assert_succeeds_alone(successor)
-    assert status_of(first) == 0
-    Path("go").touch()
-    assert (status_of(run(STUBBORN, "--lease", LEASE)), survivors()) == (0, [])
-
-
 @AND_SQL_EDITION
 def test_a_takeover_ends_the_command(run, database):
     program = started(run(STUBBORN, "--lease", LEASE))
@@ -276,29 +244,6 @@ def test_stopped_alone_its_command_has_ended_before_another_starts(run, database
     assert_succeeds_alone(run(SURVIVORS))
     first.thaw()
     assert status_of(first) == 3
-
-
-class Shell:
-    """An interactive bash on a terminal of its own."""
-
-    def __init__(self):
-        self.terminal, theirs = pty.openpty()
-        self.process = subprocess.Popen(
-            ["setsid", "--ctty", "env", "--default-signal", "PS1=prompt>", "HISTFILE=", "bash",
-             "--norc", "--noediting", "-i"], stdin=theirs, stdout=theirs, stderr=theirs)
-        os.close(theirs)
-        self.unread = b""
-
-    def type(self, keys, until):
-        os.write(self.terminal, keys.encode())
-        while until.encode() not in self.unread:
-            assert select.select([self.terminal], [], [], LONGEST)[0], self.unread
-            self.unread += os.read(self.terminal, 4096)
-        self.unread = self.unread.partition(until.encode())[2]
-
-    def close(self):
-        os.close(self.terminal)  # hangs up
-        self.process.wait(LONGEST)
 
 
 @ON_SQLITE

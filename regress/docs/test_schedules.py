@@ -77,7 +77,9 @@ class Recipe(NamedTuple):
 
 def crontab():
     # The date is fixed, because the test may run at midnight.
-    command = replaced(block("fence run").split(maxsplit=5)[5], "date -I", "date -I -d 2027-01-31")
+    variable, entry = block("fence run").splitlines()
+    command = replaced(f"{variable} {entry.split(maxsplit=5)[5]}", "date -I",
+                       "date -I -d 2027-01-31")
     return Recipe({
         "line.sh": replaced(command, "postgresql://db.example.com/app", "postgresql:///fence"),
         "make-report": "#!/bin/sh\nexec psql -Xc \"INSERT INTO report VALUES ('epoch')\"\n"})
