@@ -285,7 +285,7 @@ class HookedCall {
     if (kind !== 'rollback' && kind !== 'rollback_to') {
       for (const { steps } of this.#unasserted) steps?.fail('hooked', error);
     }
-    for (const one of this.#transactions) one.afterError(error);
+    for (const one of this.#transactions) one.afterError(error, this.#query.text);
     if (this.#isAutocommit || kind === 'commit') {
       await this.#beforeRollback(this.#transactions);
       if (connection.status !== 'I') {

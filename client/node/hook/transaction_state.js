@@ -2,6 +2,7 @@
 // One current owner's part in one transaction of a hooked client.
 const { SQL, asQuery, isTrue } = require('../connection/statements');
 const { Refused, SetupError, refusalIn } = require('../errors');
+const { isWrite } = require('../transaction/control');
 const { WHY_NOT, logDone, logNotDone, mark, notDone, verdictOf } =
   require('../transaction/job_verdict');
 const { refusalFor } = require('./current_block');
@@ -12,7 +13,8 @@ const { refusalFor } = require('./current_block');
 /** @import { HookedConnection } from './connection_state' */
 /** @import { Block } from './current_block' */
 
-const UNIQUE_VIOLATION = '23505';
+/** A job finds out by these, of a unique or an exclusion constraint, that its row exists. */
+const DUPLICATES = ['23505', '23P01'];
 
 /**
  * docs/internals/hooks.md draws these states. Only the methods of HookedTransaction change them.
@@ -35,15 +37,17 @@ class HookedTransaction {
   /** The savepoints since the assertion. @type {{name?: string, changedRows: boolean}[]} */
   #savepoints = [];
   #statements = 0;
-  /** The code of the error, if the first statement or its COMMIT has failed. */
-  #firstError = '';
-  /** The first error since the last successful statement. @type {unknown} */
+  /** The first error since the last successful statement. @type {any} */
   #error;
   /** The application has released or closed the client without ending the transaction. */
   #isGivenUp = false;
   /** Why the transaction must not commit. @type {Refused | null | undefined} */
   #refusal;
-  /** What the job's record held at the assertion, but for open steps. @type {Earlier} */
+  /**
+   * What a write here makes up for: the job's record at the assertion, but for open steps, and the
+   * failure of one of its own statements.
+   * @type {Earlier}
+   */
   #earlier = { steps: [], failures: [] };
   /** Whether it is known to have written, so that its commit makes up for failures. */
   #makesUp = false;
@@ -74,11 +78,14 @@ class HookedTransaction {
     if (this.#state !== 'read-only' && this.#state !== 'abandoned') this.#state = state;
   }
 
-  /** The job's record, while this transaction can still change the verdict. */
-  get #steps() {
-    const { steps } = this.ownership, hasStep = this.#step && this.#state !== 'abandoned';
-    return hasStep && !steps?.needsFinish && !this.lease.ended ? steps : undefined;
+  /** The job's record, while a transaction can still change the verdict. */
+  get #runningJob() {
+    const { steps } = this.ownership;
+    return steps?.needsFinish || this.lease.ended ? undefined : steps;
   }
+
+  /** The same, if this transaction is one of the job's steps. */
+  get #steps() { return this.#step && this.#state !== 'abandoned' ? this.#runningJob : undefined; }
 
   /** Gives the statement that asserts the key, and the function that must get its row or none. */
   assertion() {
@@ -145,10 +152,16 @@ class HookedTransaction {
     this.#error = undefined;
   }
 
-  /** @param {any} error of a statement or of the commit */
-  afterError(error) {
+  /**
+   * A failed write is recorded at once, because a savepoint may let its transaction go on.
+   * @param {any} error of a statement or of the commit @param {unknown} text of that statement
+   */
+  afterError(error, text) {
+    const code = `${error?.code}`, steps = this.#runningJob;
     this.#error ??= error;
-    if (this.#statements === 1) this.#firstError ||= `${error?.code}`;
+    if (!steps || DUPLICATES.includes(code) || !(code.startsWith('23') || isWrite(text))) return;
+    const others = this.#earlier.failures.filter(({ cause }) => cause !== 'hooked');
+    this.#earlier = { ...this.#earlier, failures: [...others, steps.fail('hooked', this.#error)] };
   }
 
   /** @param {string} [name] */
@@ -175,25 +188,9 @@ class HookedTransaction {
 
   /** @typedef {(sql: Sql, values: unknown[]) => Promise<{rows: any[][]}>} Ask */
 
-  /** A first statement that violates a constraint is the usual way to learn that a row exists. */
-  get #isLoneViolation() { return this.#statements === 1 && this.#firstError.startsWith('23'); }
-
-  /** Only a duplicate suggests that the job's row is stored already. */
-  #noteViolation() {
-    if (this.#isLoneViolation && this.#firstError !== UNIQUE_VIOLATION) {
-      this.#steps?.noteViolation(this.#firstError);
-    }
-  }
-
-  /** @param {boolean} hasWritten */
-  #noteCommit(hasWritten) {
-    this.#steps?.noteCommit(this.#step, this.#earlier, hasWritten);
-    if (this.#changedRows) this.#steps?.forgetViolation(this.#earlier);
-  }
-
   /** Whether it has tried to write. Its locks tell if no command tag has. @param {Ask} ask */
   async #hasWritten(ask = this.#connection.send) {
-    if (this.#isLoneViolation) return false;
+    if (this.#statements === 1 && DUPLICATES.includes(this.#error?.code)) return false;
     // An aborted transaction has lost the locks that would tell.
     return this.#changedRows || this.#connection.status !== 'T'
       || isTrue((await ask(SQL.hasWritten, [this.#pid])).rows[0][0]);
@@ -212,7 +209,6 @@ class HookedTransaction {
   async decidesJob(ask) {
     if (this.#isEnding) return true;
     if (this.#connection.status !== 'E') return await this.#hasWritten(ask) || this.#isEnding;
-    this.#noteViolation();
     if (await this.#hasWritten(ask)) this.#fail();
     return false;
   }
@@ -222,7 +218,7 @@ class HookedTransaction {
     const { steps } = this.ownership;
     const canCommit = !this.#isEnding && this.#connection.status === 'T';
     if (!steps || !canCommit) throw notDone(WHY_NOT.leftOpen);
-    this.#noteCommit(true);
+    this.#steps?.noteCommit(this.#step, this.#earlier, true);
     const verdict = verdictOf(steps, this.#changedRows);
     // The application may have called `finish` in this transaction, which only its commit shows.
     if (!verdict.mayMark && !steps.needsFinish) throw notDone(verdict.whyNot);
@@ -253,7 +249,7 @@ class HookedTransaction {
   afterCommit() {
     const { steps } = this.ownership;
     if (steps && this.#verdict) logDone(steps, this.#verdict);
-    this.#noteCommit(this.#makesUp);
+    this.#steps?.noteCommit(this.#step, this.#earlier, this.#makesUp);
     if (this.#changedRows) this.#steps?.noteCommittedWrite();
   }
 
@@ -261,8 +257,8 @@ class HookedTransaction {
     const steps = this.#steps;
     this.#dropMark();
     this.#enter('rolling-back');
+    if (this.isReadOnly && this.#error) this.#runningJob?.fail('hooked', this.#error);
     if (!steps) return;
-    this.#noteViolation();
     // The question costs a round trip, and one more plain rollback would not change the verdict.
     const addsNothing = steps.hasFailed && this.ownership.hooked.size === 1
       && !this.#error && !this.#isGivenUp;

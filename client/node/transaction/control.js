@@ -1,5 +1,5 @@
 'use strict';
-// Recognizes transaction control in the application's SQL. It never tells a read from a write.
+// Recognizes transaction control in the application's SQL. Assertions never depend on the verb.
 // Python reads the same texts: see regress/conformance/vectors/control.json.
 
 /**
@@ -27,6 +27,7 @@ const PATTERNS = [
 /** Of several, the first in this list stands for the text. @type {Kind[]} */
 const MAY_BE_MIXED = ['statement', 'role', 'lock', 'setting'];
 const ORDINARY = /^\s*(select|insert|update|delete|with)\b/i;
+const WRITE = /^(with\b[^]*\)\s*)?(insert|update|delete|merge)\b/i;
 const TOKEN = new RegExp([/--[^\r\n]*|\/\*|;|"[^"]*"|'[^']*'/,
   /(?<![\w$])[Ee]'[^'\\]*(?:(?:\\[^]|'')[^'\\]*)*'/,
   /(?<![\w$])(\$[\w\u0080-\uffff]*\$)[^]*?\1/].map(({ source }) => source).join('|'), 'g');
@@ -95,4 +96,11 @@ function classify(text) {
   return { kind: MAY_BE_MIXED.find((kind) => kinds.includes(kind)) ?? 'statement' };
 }
 
-module.exports = { classify, controlsIn, isOrdinary };
+/**
+ * Whether the text has an INSERT, UPDATE, DELETE or MERGE. A failure has no command tag to tell.
+ * @type {(text: unknown) => boolean}
+ */
+const isWrite = (text) =>
+  typeof text === 'string' && statementsIn(text).some((one) => WRITE.test(one));
+
+module.exports = { classify, controlsIn, isOrdinary, isWrite };

@@ -13,8 +13,7 @@ const { portable } = require('../connection/statements');
  * - `left-open`: a hooked transaction or statement was still open at the end of its block.
  * @typedef {'hooked' | 'unhooked' | 'given-up' | 'left-open'} Cause
  * @typedef {{cause: Cause, sqlState?: string}} Failure
- * @typedef {{steps: string[], failures: Failure[], violation?: Failure}} Earlier the record at some
- *   moment
+ * @typedef {{steps: string[], failures: Failure[]}} Earlier the record at some moment
  */
 
 class JobSteps {
@@ -26,8 +25,6 @@ class JobSteps {
   #committed = new Set();
   /** The latest of each cause, until a transaction makes up for it. @type {Map<Cause, Failure>} */
   #failures = new Map();
-  /** @type {Failure | undefined} */
-  #violation;
 
   /** @param {import('../lease/job').Job} job */
   constructor(job) { this.job = job; }
@@ -36,8 +33,6 @@ class JobSteps {
   get needsFinish() { return this.#needsFinish; }
   /** Whether a hook has seen a transaction change rows and commit. */
   get hasCommittedWrite() { return this.#hasCommittedWrite; }
-  /** A first statement has violated a constraint, and no write has followed. It only warns. */
-  get violation() { return this.#violation; }
   get hasFailed() { return this.#failures.size > 0; }
   /** The steps whose COMMIT no hook has seen. Only these can still be open. */
   get unconfirmed() { return [...this.#steps].filter((step) => !this.#committed.has(step)); }
@@ -49,24 +44,17 @@ class JobSteps {
 
   noteCommittedWrite() { this.#hasCommittedWrite = true; }
 
-  /** @param {string} sqlState */
-  noteViolation(sqlState) { this.#violation = { cause: 'hooked', sqlState }; }
-
-  /** @param {Earlier} _ the record at the assertion of a transaction that has changed rows */
-  forgetViolation({ violation }) { if (this.#violation === violation) this.#violation = undefined; }
-
   /** @param {Cause} cause @param {any} [error] */
   fail(cause, error) {
     // Only the server's errors have a severity. A code such as EPIPE looks like a SQLSTATE too.
     const sqlState = error?.severity ? error.code : this.failure(cause)?.sqlState;
-    this.#failures.set(cause, { cause, sqlState });
+    const failure = { cause, sqlState };
+    this.#failures.set(cause, failure);
+    return failure;
   }
 
   /** @returns {Earlier} */
-  soFar() {
-    const failures = [...this.#failures.values()];
-    return { steps: [...this.#steps], failures, violation: this.#violation };
-  }
+  soFar() { return { steps: [...this.#steps], failures: [...this.#failures.values()] }; }
 
   /** Whether something in that part of the record may keep the job due. @param {Earlier} earlier */
   mayKeepDue({ steps, failures }) {

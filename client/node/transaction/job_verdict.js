@@ -47,7 +47,7 @@ function verdictOf(steps, marksWithWrite = false) {
       + ' committed a change; to count it as done regardless, call owner.finish(transaction) in a'
       + ' transaction that commits');
   }
-  return { mayMark: true, whyNot: WHY_NOT.lastTransaction, forgiven: steps.violation ?? failure };
+  return { mayMark: true, whyNot: WHY_NOT.lastTransaction, forgiven: failure };
 }
 
 /**

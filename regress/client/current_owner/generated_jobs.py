@@ -10,7 +10,9 @@ from dataclasses import dataclass
 JOBS_FOR_EACH_SEED = 30
 READ, NO_ROW = "read", "sql DELETE FROM note WHERE n < 0"
 # The note 0 is stored before the first job.
-ERRORS = {"22012": "sql SELECT 1 / 0", "23505": "write 0"}
+ERRORS = {"22012": "sql SELECT 1 / 0", "23505": "write 0",
+          "23502": "sql INSERT INTO note VALUES (NULL)", "42703": "sql UPDATE note SET gone = 1"}
+OF_WRITES = "23502", "42703"
 
 
 def indented(lines):
@@ -57,8 +59,11 @@ class Transaction:
     statements: int = 0
     error: str = ""  # the SQLSTATE that has aborted it
     committed: bool = True
+    has_failed_write: bool = False  # No savepoint erases this.
 
     def is_failed_write(self):
+        if self.has_failed_write:
+            return True
         if self.error:
             return not (self.error == "23505" and self.statements == 1)
         return self.tried_to_write and not self.committed
@@ -69,7 +74,7 @@ def is_done(transactions):
     if any(one.committed and one.notes for one in transactions):
         return True
     failed = [at for at, one in enumerate(transactions) if one.is_failed_write()]
-    # A write that finds no row makes up for the failures before it, but not for later ones.
+    # A write that finds no row makes up for no failure of a later transaction.
     return not failed or any(one.committed and one.tried_to_write
                              for one in transactions[failed[-1]:])
 
@@ -90,6 +95,7 @@ class RandomJobs:
     def error(self, transaction):
         transaction.statements += 1
         transaction.error, transaction.committed = self.random.choice(list(ERRORS)), False
+        transaction.has_failed_write |= transaction.error in OF_WRITES
         return ERRORS[transaction.error]
 
     def block(self, transaction, depth):

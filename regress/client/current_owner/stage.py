@@ -100,6 +100,9 @@ class Stage:
         for statement in SCHEMA:
             self.rows(statement)
 
+    def prepare(self, statement):
+        self.rows(statement)
+
     def depose(self, key):
         assert self.rows(f"SELECT fence_depose('{NAMESPACE}', '{key}')") == [(True,)]
 

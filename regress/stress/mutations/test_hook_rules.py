@@ -36,6 +36,7 @@ RULES = {
                           "if False:", shared("bills_each_customer")),
     "an undone write": (STATE, "_, self._has_changed_rows = self._savepoints[-1]", "pass",
                         shared("with_seed")),
+    "failure in a savepoint": (STATE, " or is_write())", ")", shared("every_write_fails")),
     "row count": ("_hook/changed_rows.py", "<= 0:", "< -1:", shared("with_seed")),
     "the hook's failures only": ("_transaction/job_steps.py", "fail(Result.FAILED)",
                                  "fail(Result.FORGIVABLE)", (VERDICT, "the_other_ways")),

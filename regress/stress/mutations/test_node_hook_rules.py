@@ -40,6 +40,7 @@ RULES = {
     "a read makes up for nothing": (STATE, "#noteCommit(this.#makesUp)", "#noteCommit(true)",
                                     case("none_of_its_writes")),
     "a write forgives": (VERDICT, "!steps.hasCommittedWrite", "true", case("bills_each_customer")),
+    "failure in a savepoint": (STATE, " || isWrite(text)", "", case("every_write_fails")),
     "row count": ("hook/connection_state.js", " [1-9]/", " /", case("none_of_its_writes")),
     "undone write": (STATE, "if (savepoint) this.#changedRows = savepoint.changedRows;", "",
                      case("none_of_its_writes")),

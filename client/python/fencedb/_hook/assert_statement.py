@@ -14,7 +14,7 @@ from .._transaction.application_drivers import OUTSIDE
 from .._transaction.control import Kind, is_single_query
 from .._transaction.of_owner import IGNORED, doubted
 from .._transaction.ownership import Ownership
-from .changed_rows import has_changed_rows
+from .changed_rows import has_changed_rows, is_write
 from .connection_state import HookedConnection
 from .copies import IMPORTED_TWICE, is_in_foreign_block
 from .current_block import raise_instead
@@ -310,7 +310,9 @@ class HookedCall:
         for ownership in self.unasserted():
             connection.transaction_class.note_unasserted_error(ownership, error)
         for one in connection.transactions():
-            one.after_error(error)
+            # psycopg needs a sound connection to compose a query, and a break is a failure anyway.
+            one.after_error(error, lambda: connection.status() != BROKEN
+                            and is_write(self.query, connection.db))
         if self.phase is not Phase.NONE or self.kind is Kind.COMMIT:
             await self.roll_back(error)
         elif self.blocks:

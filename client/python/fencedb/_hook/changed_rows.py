@@ -1,10 +1,17 @@
-"""Tells from a statement's result that it has written. Only a job's verdict depends on that."""
+"""Tells that a statement has written, or has tried to. Only a job's verdict depends on that."""
 import re
 from typing import Any
 
 from .._transaction.control import statements_in, text_of
 
 WRITE = re.compile(r"(INSERT|UPDATE|DELETE|MERGE)\b", re.I)
+WRITE_AFTER_WITH = re.compile(rf"WITH\b.*\)\s*{WRITE.pattern}", re.I | re.S)
+
+
+def is_write(query: Any, db: Any) -> bool:
+    """Whether the query has an INSERT, UPDATE, DELETE or MERGE. A failure has no command tag."""
+    return any(WRITE.match(one) or WRITE_AFTER_WITH.match(one)
+               for one in statements_in(text_of(query, db)))
 
 
 def has_changed_rows(cursor: Any, query: Any, db: Any) -> bool:

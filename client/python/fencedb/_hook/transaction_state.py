@@ -18,7 +18,8 @@ from .._transaction.job_steps import JobSteps, Result, Step, as_text
 from .._transaction.job_verdict import mark, not_done, verdict, warn_of_failure
 from .._transaction.ownership import Ownership
 
-UNIQUE_VIOLATION = "23505"
+# A job finds out by these violations, of a unique or an exclusion constraint, that its row exists.
+DUPLICATES = "23505", "23P01"
 
 
 class State(Enum):
@@ -110,7 +111,7 @@ class FencedTransaction:
     def after_statement(self, has_changed_rows: Callable[[], bool]) -> None:
         """Call when such a statement has succeeded while the owner was current."""
 
-    def after_error(self, error: BaseException) -> None:
+    def after_error(self, error: BaseException, is_write: Callable[[], bool]) -> None:
         """Call when a statement or the COMMIT has failed."""
 
     def note_left_open(self) -> None:
@@ -154,11 +155,13 @@ class HookedTransaction(FencedTransaction):
         super().__init__(connection, ownership)
         self.pid = self.txid = 0
         self._statements = 0
-        self._error: str | None = None  # It is the first SQLSTATE since a statement succeeded.
+        # It is the first SQLSTATE since a statement or a rollback to a savepoint succeeded.
+        self._error: str | None = None
         self._failure = Result.FORGIVABLE  # This is what a rollback of its writes means for a job.
         self._step = ""
-        self._earlier: list[Step] = []  # These steps of the job had ended when this one began.
-        self._earlier_violation: Step | None = None
+        # A write here makes up for these steps: those that had ended when this one began, and the
+        # failure of one of its own statements.
+        self._earlier: list[Step] = []
         self._replaces_earlier = True
         self._job_to_mark: JobSteps | None = None
         self.lease.sleepers.append(self._cancel_if_lost)
@@ -175,7 +178,7 @@ class HookedTransaction(FencedTransaction):
             raise self._in_another_database()
         if not (job := self.ownership.job):
             return sql.ASSERT_IF_WRITABLE, self.lease.me
-        self._earlier, self._earlier_violation = job.steps(), job.violation
+        self._earlier = job.steps()
         # The database is asked which steps are still open, and the hook has seen the others end.
         unseen = as_text(step for step in self._earlier if step.result is Result.UNSEEN)
         return sql.STEP_IF_WRITABLE, (*self.lease.me, unseen)
@@ -232,12 +235,11 @@ class HookedTransaction(FencedTransaction):
         job = self.ownership.job
         return job if job and self._step and not job.has_called_finish else None
 
-    def _is_lone_violation(self) -> bool:
-        """Any constraint's violation counts as a read here, since jobs find duplicates that way."""
-        return self._statements == 1 and (self._error or "").startswith("23")
+    def _is_lone_duplicate(self) -> bool:
+        return self._statements == 1 and self._error in DUPLICATES
 
     async def _may_have_written(self, run: sql.Run) -> bool:
-        if self._is_lone_violation():
+        if self._is_lone_duplicate():
             return False
         # An aborted transaction has lost the locks that would tell.
         return self._has_changed_rows or self.connection.status() != INTRANS or bool(
@@ -246,15 +248,15 @@ class HookedTransaction(FencedTransaction):
     def _note_failure(self, job: JobSteps) -> None:
         job.fail(self._failure, self._error or "")
 
-    def _note_violation(self, job: JobSteps) -> None:
-        """Only a duplicate suggests that the job's row is stored already."""
-        if self._error != UNIQUE_VIOLATION:
-            job.violation = Step(Result.FORGIVABLE, sqlstate=self._error or "")
-
     def _note_commit(self, job: JobSteps) -> None:
         job.add(Step(Result.COMMITTED, self._step), replacing=self._earlier)
         if self._has_changed_rows:
-            job.note_write(self._earlier_violation)
+            job.has_committed_write = True
+
+    def return_to(self, name: object) -> bool:
+        if is_contained := super().return_to(name):
+            self._error = None
+        return is_contained
 
     def before_statement(self) -> None:
         self._statements += 1
@@ -264,8 +266,14 @@ class HookedTransaction(FencedTransaction):
         if self._step and not self._has_changed_rows:
             self._has_changed_rows = has_changed_rows()
 
-    def after_error(self, error: BaseException) -> None:
-        self._error = self._error or sqlstate(driver_error(error))
+    def after_error(self, error: BaseException, is_write: Callable[[], bool]) -> None:
+        """A failed write is recorded at once, because a savepoint may let its transaction go on."""
+        code = sqlstate(driver_error(error))
+        self._error = self._error or code
+        job = self.ownership.job
+        if job and code not in DUPLICATES and (code.startswith("23") or is_write()):
+            others = [step for step in self._earlier if step.result is not Result.FORGIVABLE]
+            self._earlier = [*others, job.fail(Result.FORGIVABLE, self._error)]
 
     def note_left_open(self) -> None:
         """Unless it has seen an error, the application may believe that its writes are stored."""
@@ -277,8 +285,7 @@ class HookedTransaction(FencedTransaction):
         if self.connection.is_in_call():
             return True
         if self.connection.status() == INERROR:
-            if self._is_lone_violation():
-                self._note_violation(job)
+            if self._is_lone_duplicate():
                 return False
             if job.has_committed_write:
                 self._note_failure(job)
@@ -308,10 +315,11 @@ class HookedTransaction(FencedTransaction):
 
     async def before_rollback(self, may_ask: bool) -> None:
         await super().before_rollback(may_ask)
+        if self.is_read_only() and self._error is not None and (job := self.ownership.job):
+            self._note_failure(job)
         if not (job := self._undecided_job()):
             return
-        if may_ask and self._is_lone_violation():  # An interruption always counts as a failure.
-            self._note_violation(job)
+        if may_ask and self._is_lone_duplicate():  # An interruption always counts as a failure.
             return
         has_failed = True
         try:

@@ -32,8 +32,6 @@ class JobSteps(Job):
         self._steps: dict[Step, None] = {}
         self.has_called_finish = False  # That transaction may still roll back.
         self.has_committed_write = False  # A hook has seen a changed row commit.
-        # A first statement has violated a constraint, and no write has followed. It only warns.
-        self.violation: Step | None = None
 
     def steps(self) -> list[Step]:
         return list(self._steps.copy())
@@ -43,12 +41,13 @@ class JobSteps(Job):
         for earlier in replacing:
             self._steps.pop(earlier, None)
 
-    def fail(self, result: Result, sqlstate: str = "") -> None:
+    def fail(self, result: Result, sqlstate: str = "") -> Step:
         """Replaces the earlier failures of that kind, so that the record does not grow. The step is
         a new object, or a transaction that began before this failure would make up for it."""
         earlier = [step for step in self.steps() if step.result is result]
         sqlstate = sqlstate or (earlier[-1].sqlstate if earlier else "")
-        self.add(Step(result, sqlstate=sqlstate), replacing=earlier)
+        self.add(failure := Step(result, sqlstate=sqlstate), replacing=earlier)
+        return failure
 
     def has(self, result: Result) -> bool:
         return any(step.result is result for step in self.steps())
@@ -61,12 +60,6 @@ class JobSteps(Job):
         """Whether those steps may keep the job due, unless a later transaction writes."""
         harmless = {Result.COMMITTED, *[Result.FORGIVABLE] * self.has_committed_write}
         return bool(self.results_of(steps) - harmless)
-
-    def note_write(self, earlier_violation: Step | None) -> None:
-        """Call when changed rows have committed, with the violation from before their assertion."""
-        self.has_committed_write = True
-        if self.violation is earlier_violation:
-            self.violation = None
 
     def attempt(self) -> None:
         """Call when a transaction is begun, which counts as failed until it has taken a step."""

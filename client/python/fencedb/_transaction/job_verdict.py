@@ -28,7 +28,7 @@ def verdict(job: JobSteps) -> Verdict:
     if job.has(Result.FAILED):
         return Verdict.DUE_BY_LAST_TRANSACTION
     if not job.has(Result.FORGIVABLE):
-        return Verdict.DONE_DESPITE_FAILURE if job.violation else Verdict.DONE
+        return Verdict.DONE
     if job.has_committed_write:
         return Verdict.DONE_DESPITE_FAILURE
     return Verdict.DUE_WITHOUT_COMMITTED_WRITE
@@ -53,8 +53,7 @@ def warn_of_failure(job: JobSteps, lease: Lease) -> None:
     if verdict(job) is Verdict.DONE_DESPITE_FAILURE:
         lease.log(logging.WARNING, "done-despite-failure",
                   "%s of %s is done, although %s and the hook has seen no later write commit",
-                  job.describe(), describe(*lease.name),
-                  caught_failure([job.violation] if job.violation else job.steps()))
+                  job.describe(), describe(*lease.name), caught_failure(job.steps()))
 
 
 def not_done(job: JobSteps) -> FenceError:

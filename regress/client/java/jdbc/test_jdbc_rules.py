@@ -39,6 +39,8 @@ RULES = {
     "doubt stays": (BLOCK, "&& !SqlErrors.isUnknownOutcome(failure)", "", "WithoutAnAnswer"),
     "outlasting": ("Hold", "blocks > 0 || !open.isEmpty()", "blocks > 0", "a_failed_block"),
     "failed write": (STEP, "steps -> steps.withFailure(sqlState)", "steps -> steps", NONE_WRITTEN),
+    "failure in a savepoint": (STEP, "(isWrite ||", "(", "every_write_fails"),
+    "the caller's write": (STEP, "hasFailedWrite = true;", "", "failure_of_a_savepoint"),
     "a read makes up": (STEP, "hasWritten || withWriteLock", "true", NONE_WRITTEN),
     "a function makes up": (STEP, "hasWritten || withWriteLock", "hasWritten", "cannot_tell"),
     "lone violation": (STEP, "|| statements > 1", "", "undoes_an_earlier_write"),

@@ -27,7 +27,7 @@ final class AssertedStatement {
           statement != null && RowCounts.hasChangedRows(control, statement, result));
       return result;
     } catch (SQLException e) {
-      transaction.failed(SqlErrors.stateOf(e));
+      transaction.failed(SqlErrors.stateOf(e), control.isChange().contains(true));
       throw transaction.explain(e);
     } finally {
       transaction.endStatement();
@@ -43,7 +43,7 @@ final class AssertedStatement {
       }
       case ROLLBACK_TO ->
           transaction.parts.stream()
-              .filter(part -> part.isUndoneBy(control))
+              .filter(part -> part.isUndoneBy(control) && !part.isReadOnly())
               .forEach(part -> part.beforeRollback(Ending.ROLLBACK));
       default -> {} // SET and LOCK go first, because an assertion takes the snapshot.
     }

@@ -148,10 +148,10 @@ public final class Fence implements AutoCloseable {
   }
 
   /**
-   * Makes a job done exactly when a transaction commits, for a framework that runs the job's work
-   * in one. Its COMMIT then carries the mark, also after SET ROLE, and the job stays due if it
-   * rolls back. If the work has called {@link Owner#finish}, that decides instead. This sends
-   * nothing.
+   * Leaves a job's mark to a transaction, for a framework that runs the job's work in one. Its
+   * COMMIT then carries the mark, also after SET ROLE. The job stays due if it rolls back, or if
+   * all writes of the job have failed. If the work has called {@link Owner#finish}, that decides
+   * instead. This sends nothing.
    *
    * @param owner the job's owner
    * @param connection the transaction's connection

@@ -307,7 +307,7 @@ final class HookedConnection {
   private void fail(String sqlState) {
     OpenTransaction open = transaction;
     if (open != null) {
-      open.failed(sqlState);
+      open.failed(sqlState, false);
     }
   }
 

@@ -1,9 +1,8 @@
 package fencedb;
 
 import fencedb.JobSteps.Finish;
-import fencedb.JobSteps.Violation;
 import java.sql.Connection;
-import java.util.Objects;
+import java.util.Set;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.jspecify.annotations.Nullable;
 
@@ -39,17 +38,19 @@ final class HookedStep {
       """;
 
   private static final String ASK_FOR_WRITE_LOCK = "SELECT 1 WHERE " + HOLDS_WRITE_LOCK;
-  private static final String UNIQUE_VIOLATION = "23505";
+  // A job finds out by these, of a unique or an exclusion constraint, that its row exists.
+  private static final Set<String> DUPLICATES = Set.of("23505", "23P01");
 
   private final Job job;
   private final Connection connection;
   private int statements;
   private @Nullable Abort abort;
   private boolean isEnlisted;
+  private volatile boolean hasFailedWrite;
   private volatile boolean isJobsOwn;
   // The work has changed rows, and no rollback to a savepoint has undone that.
   private volatile boolean hasWritten;
-  // This was the job's record when its work last sent a statement here.
+  // This was the job's record when its work last sent a statement here, or saw a write fail.
   private volatile JobSteps before = JobSteps.NONE;
 
   // The server answers these two with the COMMIT.
@@ -70,7 +71,7 @@ final class HookedStep {
     isEnlisted = true;
   }
 
-  /** Makes the job done exactly when this transaction commits. */
+  /** Leaves the job's mark to this transaction's commit. */
   void finishAtCommit() {
     isJobsOwn = true;
     job.note(steps -> steps.with(Finish.AT_COMMIT));
@@ -95,13 +96,27 @@ final class HookedStep {
     return CurrentBlock.all().stream().anyMatch(block -> job.equals(block.hold.job));
   }
 
-  void failed(String sqlState) {
+  /** A failed write is recorded at once, because a savepoint may let its transaction go on. */
+  void failed(String sqlState, boolean isWrite) {
     Abort first = abort;
     boolean isWorking = !job.awaitsCommit();
-    abort =
+    Abort error =
         first == null
             ? new Abort(sqlState, false, isWorking)
             : new Abort(first.sqlState, true, first.isSeenByWork || isWorking);
+    abort = error;
+    if (isWorking && !DUPLICATES.contains(sqlState) && (isWrite || sqlState.startsWith("23"))) {
+      job.note(steps -> steps.withFailure(error.sqlState));
+      before = job.steps();
+      hasFailedWrite = true;
+    }
+  }
+
+  /** Asks now, because at the COMMIT a write of the job's caller would hold a lock too. */
+  void workReturned() {
+    if (hasFailedWrite && !hasWritten && !mayHoldWriteLock()) {
+      before = JobSteps.NONE;
+    }
   }
 
   void rolledBackToSavepoint(boolean hadWritten) {
@@ -117,10 +132,8 @@ final class HookedStep {
   private JobSteps afterCommit(JobSteps steps, boolean withWriteLock) {
     JobSteps after = hasWritten ? steps.withWrite() : steps;
     after = hasWritten || withWriteLock ? after.withMadeUp(before.failures()) : after;
-    if (hasWritten && Objects.equals(after.violation(), before.violation())) {
-      after = after.withViolation(null);
-    }
-    return isJobsOwn ? after.with(Finish.COMMITTED) : after;
+    boolean hasOnlyFailed = after.hasFailed() && !after.hasWritten() && !withWriteLock;
+    return isJobsOwn ? after.with(hasOnlyFailed ? Finish.NONE : Finish.COMMITTED) : after;
   }
 
   /** Adds the job's statements, with the mark if this COMMIT is what makes the job done. */
@@ -166,18 +179,15 @@ final class HookedStep {
     if (losesWrite) {
       String sqlState = error == null ? "" : error.sqlState;
       job.note(isSeenByWork ? steps -> steps.withFailure(sqlState) : JobSteps::withAbandoned);
-    } else if (error != null && !error.sqlState.equals(UNIQUE_VIOLATION)) {
-      // Only a duplicate suggests that the job's row is stored already.
-      job.note(steps -> steps.withViolation(new Violation(error.sqlState)));
     }
   }
 
   /**
    * An aborted transaction has no locks left to ask for. It counts as a write, unless its only
-   * statement has violated a constraint, which is how a job finds that its row is there already.
+   * statement has found a duplicate.
    */
   private boolean countsAsWrite(Abort error) {
-    return !error.sqlState.startsWith("23") || error.isRepeated || statements > 1 || isEnlisted;
+    return !DUPLICATES.contains(error.sqlState) || error.isRepeated || statements > 1 || isEnlisted;
   }
 
   /** Asks the server, unless the key is lost, in which case the connection may be about to end. */

@@ -62,6 +62,11 @@ final class HookedTransaction implements OpenStep {
   }
 
   @Override
+  public void workReturned() {
+    step.ifPresent(HookedStep::workReturned);
+  }
+
+  @Override
   public JobSteps ifCommitted(JobSteps steps) {
     return step.map(one -> one.ifCommitted(steps)).orElse(steps);
   }

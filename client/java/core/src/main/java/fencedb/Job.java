@@ -1,7 +1,6 @@
 package fencedb;
 
 import fencedb.JobSteps.Finish;
-import fencedb.JobSteps.Violation;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.SQLException;
@@ -75,6 +74,7 @@ final class Job {
 
   /** Marks the run, leaves that to the transaction which outlasts the work, or throws. */
   void workReturned(List<OpenStep> open) {
+    open.forEach(OpenStep::workReturned);
     JobVerdict verdict =
         JobVerdict.of(steps(), open.stream().filter(one -> !one.isReadOnly()).toList());
     if (verdict == JobVerdict.AWAITS_COMMIT) {
@@ -124,13 +124,10 @@ final class Job {
       log.warn("not-done", "has not marked " + description + ": " + e.getMessage());
     }
     if (isMarked() && verdict == JobVerdict.DONE_DESPITE_FAILURE) {
-      Violation violation = steps().violation();
       log.warn(
           "done-despite-failure",
           "notes that %s is done, although %s and the hook has seen no later write commit"
-              .formatted(
-                  description,
-                  failure(violation == null ? steps().sqlState() : violation.sqlState)));
+              .formatted(description, failure(steps().sqlState())));
     }
     state = State.ENDED;
   }

@@ -1,16 +1,13 @@
 package fencedb;
 
-import org.jspecify.annotations.Nullable;
-
 /**
  * The record of a job's transactions, from which {@link JobVerdict} decides.
  *
  * @param hasWritten whether a transaction has committed in which the hook saw rows change
- * @param failures how many transactions have tried to write and have not committed
+ * @param failures how often a write has failed, or its transaction has not committed
  * @param lastAbandoned the number of the last failure that the work cannot have seen, or 0
  * @param madeUp how many of the first failures were followed by a commit that held a write lock
  * @param sqlState that of the last failure which had one and is not made up for, or else empty
- * @param violation the last one that no write has followed. It changes no verdict, and only warns.
  */
 record JobSteps(
     Finish finish,
@@ -18,8 +15,7 @@ record JobSteps(
     int failures,
     int lastAbandoned,
     int madeUp,
-    String sqlState,
-    @Nullable Violation violation) {
+    String sqlState) {
   /** Whether the work has chosen the transaction that marks the job. */
   enum Finish {
     NONE,
@@ -31,16 +27,7 @@ record JobSteps(
     COMMITTED
   }
 
-  /** A transaction's first statement has violated a constraint. Each has its own identity. */
-  static final class Violation {
-    final String sqlState;
-
-    Violation(String sqlState) {
-      this.sqlState = sqlState;
-    }
-  }
-
-  static final JobSteps NONE = new JobSteps(Finish.NONE, false, 0, 0, 0, "", null);
+  static final JobSteps NONE = new JobSteps(Finish.NONE, false, 0, 0, 0, "");
 
   boolean hasFailed() {
     return madeUp < failures;
@@ -53,31 +40,27 @@ record JobSteps(
   /** After a call of finish, nothing else marks the job. */
   JobSteps with(Finish chosen) {
     Finish next = finish == Finish.CALLED ? finish : chosen;
-    return new JobSteps(next, hasWritten, failures, lastAbandoned, madeUp, sqlState, violation);
+    return new JobSteps(next, hasWritten, failures, lastAbandoned, madeUp, sqlState);
   }
 
   JobSteps withWrite() {
-    return new JobSteps(finish, true, failures, lastAbandoned, madeUp, sqlState, violation);
+    return new JobSteps(finish, true, failures, lastAbandoned, madeUp, sqlState);
   }
 
   /** The work has seen a write fail with that SQLSTATE, or has rolled it back without one. */
   JobSteps withFailure(String state) {
     String last = state.isEmpty() && hasFailed() ? sqlState : state;
-    return new JobSteps(finish, hasWritten, failures + 1, lastAbandoned, madeUp, last, violation);
-  }
-
-  JobSteps withViolation(@Nullable Violation latest) {
-    return new JobSteps(finish, hasWritten, failures, lastAbandoned, madeUp, sqlState, latest);
+    return new JobSteps(finish, hasWritten, failures + 1, lastAbandoned, madeUp, last);
   }
 
   /** A write is lost, because the work has closed its connection or has left it open. */
   JobSteps withAbandoned() {
-    return new JobSteps(finish, hasWritten, failures + 1, failures + 1, madeUp, "", violation);
+    return new JobSteps(finish, hasWritten, failures + 1, failures + 1, madeUp, "");
   }
 
   /** A transaction that held a write lock has committed, after that many failures. */
   JobSteps withMadeUp(int count) {
     return new JobSteps(
-        finish, hasWritten, failures, lastAbandoned, Math.max(madeUp, count), sqlState, violation);
+        finish, hasWritten, failures, lastAbandoned, Math.max(madeUp, count), sqlState);
   }
 }

@@ -33,7 +33,7 @@ enum JobVerdict {
    * @param open the job's writable transactions that have not ended
    */
   static JobVerdict of(JobSteps steps, List<OpenStep> open) {
-    JobVerdict done = steps.hasFailed() || steps.violation() != null ? DONE_DESPITE_FAILURE : DONE;
+    JobVerdict done = steps.hasFailed() ? DONE_DESPITE_FAILURE : DONE;
     if (steps.finish() == Finish.COMMITTED) {
       return done;
     } else if (open.size() > 1) {

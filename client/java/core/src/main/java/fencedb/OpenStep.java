@@ -9,4 +9,7 @@ interface OpenStep {
 
   /** The best that the job's record can become if this transaction commits. */
   JobSteps ifCommitted(JobSteps steps);
+
+  /** Notes that the transaction outlasts the job's work. */
+  void workReturned();
 }

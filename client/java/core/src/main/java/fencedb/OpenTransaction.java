@@ -95,8 +95,8 @@ final class OpenTransaction {
     parts.forEach(part -> part.follow(control, hasChangedRows));
   }
 
-  void failed(String sqlState) {
-    parts.forEach(part -> part.step.ifPresent(step -> step.failed(sqlState)));
+  void failed(String sqlState, boolean isWrite) {
+    parts.forEach(part -> part.step.ifPresent(step -> step.failed(sqlState, isWrite)));
   }
 
   void endStatement() {
