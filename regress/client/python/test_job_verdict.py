@@ -1,5 +1,6 @@
 """When a hooked job is done, in the cases that depend on Python's drivers. The shared cases have
 the others."""
+import asyncio
 import contextlib
 import functools
 
@@ -158,6 +159,42 @@ def test_a_rollback_after_the_jobs_block_is_logged_as_not_done(pool, stage, sess
         db.rollback()
     stage.due("a")
     assert [record.fence["event"] for record in caplog.records] == ["not-done"]
+
+
+async def swallow_a_cancellation() -> None:
+    asyncio.current_task().cancel()
+    with contextlib.suppress(asyncio.CancelledError):
+        await asyncio.Event().wait()
+
+
+@ON_POSTGRESQL
+@pytest.mark.parametrize("awaits", [False, True])
+@in_loop
+async def test_a_cancelled_job_stays_due_unless_it_has_finished(pool, stage, open_session):
+    async with open_session(lease=60) as session:
+        with stays_due(match="its task was cancelled"):
+            async with inside(session.once("app", "a", 1)):
+                write(pool, 1)
+                await swallow_a_cancellation()
+        with stays_due(match="its task was cancelled"), pool.connection() as db:
+            async with inside(session.once("app", "a", 1)):
+                db.execute(INSERT, [2])
+                await swallow_a_cancellation()
+        stage.due("a")
+        async with inside(session.once("app", "a", 1)) as owner:
+            async with inside(owner.transaction()) as db:
+                await do(owner.finish(db))
+            await swallow_a_cancellation()
+        stage.done("a")
+        with pool.connection() as db:  # No cancellation before or after the work counts.
+            async with inside(session.once("app", "b", 1)):
+                db.execute(INSERT, [3])
+                with pytest.raises(TimeoutError):
+                    async with asyncio.timeout(0):
+                        await asyncio.Event().wait()
+            await swallow_a_cancellation()
+    stage.done("b")
+    stage.stored("1 3")
 
 
 @pytest.fixture(name="cut_off")

@@ -294,6 +294,7 @@ class HookedTransaction(FencedTransaction):
 
     def take_mark(self, job: JobSteps) -> bool:
         """Makes its COMMIT mark the job as done. Returns False if the job cannot end that way."""
+        job.note_return()
         self._note_commit(job)
         self._job_to_mark = job
         return not (self.is_ending() or self.connection.status() == INERROR

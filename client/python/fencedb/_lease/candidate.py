@@ -36,6 +36,8 @@ class Candidate:
         # Through this reference, a held key also keeps a session alive that nothing else refers to.
         self.lease.on_cut = self.cut
         self.lease.begin(me, session.settings, session.runtime.me(), self.max_hold, sent)
+        if self.job:
+            self.job.begin()
         session.renewal.add(self.lease)
         session.waiters.won[self.lease.name] = self.lease
         self.lease.log_change("acquired")

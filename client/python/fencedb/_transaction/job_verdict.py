@@ -13,11 +13,13 @@ class Verdict(Enum):
     DONE = auto()
     DONE_DESPITE_FAILURE = auto()
     DONE_IF_FINISH_COMMITTED = auto()
+    DUE_BY_CANCELLATION = auto()
     DUE_BY_LAST_TRANSACTION = auto()
     DUE_WITHOUT_COMMITTED_WRITE = auto()
 
     def is_due(self) -> bool:
-        return self in (Verdict.DUE_BY_LAST_TRANSACTION, Verdict.DUE_WITHOUT_COMMITTED_WRITE)
+        return self in (Verdict.DUE_BY_CANCELLATION, Verdict.DUE_BY_LAST_TRANSACTION,
+                        Verdict.DUE_WITHOUT_COMMITTED_WRITE)
 
 
 def verdict(job: JobSteps) -> Verdict:
@@ -25,6 +27,8 @@ def verdict(job: JobSteps) -> Verdict:
     followed by a committed write is no longer among the steps."""
     if job.has_called_finish:
         return Verdict.DONE_IF_FINISH_COMMITTED
+    if job.was_cancelled:
+        return Verdict.DUE_BY_CANCELLATION
     if job.has(Result.FAILED):
         return Verdict.DUE_BY_LAST_TRANSACTION
     if not job.has(Result.FORGIVABLE):
@@ -37,6 +41,7 @@ def verdict(job: JobSteps) -> Verdict:
 async def mark(job: JobSteps, lease: Lease, run: Run) -> bool:
     """Returns whether the run is done. The database checks the key, and the steps whose end nobody
     has seen. With the step `failed` it marks nothing, but tells whether `finish` has committed."""
+    job.note_return()
     if verdict(job) not in (Verdict.DONE, Verdict.DONE_DESPITE_FAILURE):
         return await job.mark(run, lease.me, FAILED)
     steps = [step for step in job.steps() if step.result is not Result.FORGIVABLE]
@@ -59,6 +64,9 @@ def warn_of_failure(job: JobSteps, lease: Lease) -> None:
 def not_done(job: JobSteps) -> FenceError:
     if (found := verdict(job)) is Verdict.DONE_IF_FINISH_COMMITTED:
         why = "the transaction given to finish was rolled back; a retry must call finish again"
+    elif found is Verdict.DUE_BY_CANCELLATION:
+        why = ("its task was cancelled, so the work may have stopped halfway; let CancelledError"
+               " leave the work, or call finish if the job is done all the same")
     elif found is Verdict.DUE_WITHOUT_COMMITTED_WRITE:
         why = (f"{caught_failure(job.steps())}, and the hook has seen no write of the job commit;"
                " commit its writes before the work returns, or call finish if the job needs none")

@@ -144,6 +144,39 @@ final class JobTraps extends OneConnection {
     fails("not_done", () -> key.once(1, work));
   }
 
+  public void anInterruptedJobStaysDueUnlessItHasFinished() throws Exception {
+    Work<Exception> stops =
+        owner -> {
+          write(++tick);
+          Thread.currentThread().interrupt();
+        };
+    Work<Exception> inItsOwnTransaction =
+        owner -> {
+          db.setAutoCommit(false);
+          stops.run(owner);
+          Fence.finishAtCommit(owner, db);
+          db.commit();
+        };
+    for (Work<Exception> work : List.of(stops, inItsOwnTransaction)) {
+      same(true, fails("not_done", () -> key.once(1, work)).getMessage().contains("interrupted"));
+      same(true, Thread.interrupted());
+    }
+    db.rollback();
+    fails("not_done", () -> key.once(1, stops)); // Its transaction outlasts it.
+    same(true, Thread.interrupted());
+    db.commit();
+    ask("due", "a");
+    key.once(
+        1,
+        owner -> {
+          owner.finish(db);
+          inItsOwnTransaction.run(owner);
+        });
+    same(true, Thread.interrupted());
+    ask("done", "a");
+    ask("stored", "1 3 4");
+  }
+
   /** The lease is renewed while the transaction keeps its snapshot. */
   public void aJobsOwnTransactionCarriesTheMark() throws Exception {
     db.setAutoCommit(false);

@@ -157,6 +157,7 @@ public final class Fence implements AutoCloseable {
    * @param connection the transaction's connection
    * @return whether the connection comes from {@link #followOwner}. If not, nothing changes.
    * @throws SQLException if the connection is in autocommit, or the key is known to be lost
+   * @throws FenceException if the thread is interrupted. Roll back then, as the job stays due.
    * @throws IllegalStateException if the owner runs no job
    */
   public static boolean finishAtCommit(Owner owner, Connection connection) throws SQLException {

@@ -157,7 +157,7 @@ final class HookedConnection {
 
   /** Makes the open transaction the job's own. This sends nothing. */
   void finishAtCommit(CurrentBlock block) throws SQLException {
-    block.requireJob();
+    block.requireJob().requireUninterrupted();
     lock.lock();
     try {
       Job.requireTransaction(connection);

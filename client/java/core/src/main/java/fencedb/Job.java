@@ -74,6 +74,7 @@ final class Job {
 
   /** Marks the run, leaves that to the transaction which outlasts the work, or throws. */
   void workReturned(List<OpenStep> open) {
+    requireUninterrupted();
     open.forEach(OpenStep::workReturned);
     JobVerdict verdict =
         JobVerdict.of(steps(), open.stream().filter(one -> !one.isReadOnly()).toList());
@@ -81,6 +82,13 @@ final class Job {
       state = State.AWAITS_COMMIT;
     } else {
       mark(verdict);
+    }
+  }
+
+  /** Call when the work returns. A transaction that the work has chosen decides regardless. */
+  void requireUninterrupted() {
+    if (steps().finish() == Finish.NONE && Thread.currentThread().isInterrupted()) {
+      throw notDone(JobVerdict.INTERRUPTED);
     }
   }
 
@@ -139,22 +147,22 @@ final class Job {
   private void mark(JobVerdict verdict) {
     lease.check();
     if (!verdict.isDone()) {
-      String detail =
-          verdict == JobVerdict.NO_WRITE_COMMITTED
-              ? "; "
-                  + failure(steps().sqlState())
-                  + "; if the job is done all the same, call finish in a transaction that commits"
-              : "";
-      throw new FenceException(
-          "the job "
-              + lease.name
-              + " is not done and stays due, because "
-              + verdict.reason
-              + detail,
-          null,
-          null);
+      throw notDone(verdict);
     }
     lease.finish("");
     marked();
+  }
+
+  private FenceException notDone(JobVerdict verdict) {
+    String detail =
+        verdict == JobVerdict.NO_WRITE_COMMITTED
+            ? "; "
+                + failure(steps().sqlState())
+                + "; if the job is done all the same, call finish in a transaction that commits"
+            : "";
+    return new FenceException(
+        "the job " + lease.name + " is not done and stays due, because " + verdict.reason + detail,
+        null,
+        null);
   }
 }

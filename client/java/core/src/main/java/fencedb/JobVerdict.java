@@ -11,6 +11,9 @@ enum JobVerdict {
   DONE(""),
   DONE_DESPITE_FAILURE(""),
   AWAITS_COMMIT(""),
+  INTERRUPTED(
+      "its thread is interrupted, so the work may have stopped halfway; if the job is done all the"
+          + " same, call finish in a transaction that commits"),
   SEVERAL_OPEN("it has left several transactions open; end them inside the job"),
   FINISH_NOT_COMMITTED("the transaction that called finish has not committed"),
   OWN_TRANSACTION_NOT_COMMITTED(

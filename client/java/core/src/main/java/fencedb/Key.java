@@ -100,8 +100,8 @@ public final class Key {
    * @return true if the job has run, and false if it was not due
    * @throws E if the job throws it
    * @throws Contended if the job is due, but its key is not free within the wait
-   * @throws FenceException as for {@link #acquire}, or if the job tried to write and none of its
-   *     writes has committed
+   * @throws FenceException as for {@link #acquire}, if the job returns with its thread interrupted,
+   *     or if it tried to write and none of its writes has committed
    */
   public <E extends Throwable> boolean once(long tick, Work<E> work) throws E {
     return run(new Schedule(tick, null), work);
