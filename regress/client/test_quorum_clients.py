@@ -9,6 +9,7 @@ import psycopg
 import pytest
 import variant
 from commands import make_variable, succeed
+from java_programs import java_command, jdbc_url
 from node_modules import node_path
 from program import LONGEST, wait_until
 from synchronous import Pair
@@ -110,6 +111,27 @@ def test_node_reports_an_unknown_outcome(pair, start, step):
     program.order(step)
     cancel_waits_until(pair, lambda: step in program.said())
     assert f"{step} UnknownOutcome" in program.said()
+
+
+@pytest.mark.parametrize("policy", ["local"])
+@pytest.mark.parametrize("step", ["mark", "commit"])
+def test_java_counts_no_cancelled_wait_as_done(pair, start, step):
+    program = start(*java_command("fencedb.Unconfirmed", HERE / "java/quorum"),
+                    jdbc_url(pair.primary.dsn()), next(KEYS), takes_orders=True)
+    program.wait_until_it_says("working")
+    pair.cut()
+    program.order(step)
+    if step == "commit":
+        cancel_waits_until(pair, lambda: "ended with" in program.said())
+        assert "ended with 08007" in program.said()
+    else:
+        first, = wait_until(pair.waiters)
+        pair.ask(f"SELECT pg_cancel_backend({first})")
+        # Only a repeat of the mark waits on a new connection.
+        wait_until(lambda: set(pair.waiters()) - {first} or "ended with" in program.said())
+        assert "ended with" not in program.said()
+        pair.restore()
+        program.wait_until_it_says("ended with true")
 
 
 @pytest.mark.parametrize("policy", ["quorum"])

@@ -186,6 +186,7 @@ final class Channel {
       var answer = new Answer(Clock.now(), new HashMap<>());
       statement.execute();
       log.serverWarnings(statement.getWarnings());
+      SqlErrors.requireConfirmed(statement.getWarnings());
       statement.getMoreResults();
       try (ResultSet rows = statement.getResultSet()) {
         while (rows.next()) {

@@ -62,6 +62,7 @@ final class RoundTrip {
         next = request.parameters.bind(statement, next);
       }
       statement.execute();
+      SqlErrors.requireConfirmed(statement.getWarnings());
       for (Request request : requests) {
         ResultSet rows = statement.getResultSet();
         request.answer.accept(rows != null && rows.next() ? rows.getString(1) : null);

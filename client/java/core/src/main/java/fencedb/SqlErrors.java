@@ -1,6 +1,7 @@
 package fencedb;
 
 import java.sql.SQLException;
+import java.sql.SQLWarning;
 import java.util.Objects;
 import org.jspecify.annotations.Nullable;
 
@@ -35,6 +36,16 @@ final class SqlErrors {
 
   static boolean isUnknownOutcome(@Nullable Throwable error) {
     return error != null && UNKNOWN_OUTCOME.equals(Errors.state(error));
+  }
+
+  /** Throws if a commit has succeeded without its standbys, because a failover could undo it. */
+  static void requireConfirmed(@Nullable SQLWarning first) throws SQLException {
+    for (SQLWarning warning = first; warning != null; warning = warning.getNextWarning()) {
+      // That warning has no SQLSTATE, and its text is translated.
+      if (PgjdbcAdapter.field(warning, "Routine").equals("SyncRepWaitForLSN")) {
+        throw error(UNKNOWN_OUTCOME, "the wait for the synchronous standbys was cancelled");
+      }
+    }
   }
 
   /** Runs a step of a clean-up, whose error must not replace the outcome of the call. */
