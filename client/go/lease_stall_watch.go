@@ -12,8 +12,9 @@ import (
 // lease, or a short outage would count as a stall. With a limit, Session.Lead runs its work on
 // another goroutine, and returns if the work is stuck.
 //
-// By default, and with 0, the key is kept, and a warning is logged if the work of a leader or a
-// shard shows no progress for ten leases. math.MaxInt64 keeps the key without that warning.
+// By default, and with 0, the key is kept, and a warning is logged if the work of a leader, a
+// shard or a job without WithMaxHold shows no progress for ten leases. math.MaxInt64 keeps the key
+// without that warning.
 func WithMaxStall(stall time.Duration) SessionOption {
 	return func(s *Session) { s.maxStall = stall }
 }
@@ -78,7 +79,8 @@ func (o *Owner) hasStalled() bool {
 	if s.maxStall != 0 && gap >= s.maxStall && !o.stalled.Swap(true) {
 		s.log(o.about(warning("stalled")), "fencedb: %s stops renewing %v, whose work has stalled"+
 			" for %v", s.label, o, gap.Round(time.Millisecond))
-	} else if s.maxStall == 0 && gap >= s.warnAfter && o.working.Load() {
+	} else if s.maxStall == 0 && gap >= s.warnAfter &&
+		(o.working.Load() || o.job != nil && o.maxHold == 0) {
 		s.warnAfter = 2 * gap
 		s.log(o.about(warning("no-progress")), "fencedb: %s keeps %v, whose work has shown no"+
 			" progress for %v; WithMaxStall would give it up", s.label, o, gap.Round(time.Millisecond))

@@ -19,6 +19,7 @@ class Job {
    */
   constructor(lease, tick, { minInterval, onOvertaken, signal }) {
     this.lease = lease;
+    lease.stallWatch.runsJob = true;
     this.tick = tick;
     this.minInterval = minInterval === undefined ? null : Math.ceil(minInterval);
     this.signal = signal;

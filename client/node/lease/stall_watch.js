@@ -13,6 +13,8 @@ class StallWatch {
   idle = false;
   /** The work of a leader or a shard is running. */
   working = false;
+  /** The key is held for a job. */
+  runsJob = false;
   #at = now();
   #waits = 0;
 
@@ -32,7 +34,7 @@ class StallWatch {
       this.stalled = true;
       logger.warn('stalled', `stops renewing ${lease}, whose work has stalled for ${duration}`,
         { subject: lease });
-    } else if (this.working) {
+    } else if (this.working || this.runsJob && lease.heldUntil === Infinity) {
       nextWarning.set(session, 2 * gap);
       logger.warn('no-progress', `keeps ${lease}, whose work has shown no progress for ${duration};`
         + ' set maxStall to give up the key of work that hangs, or to Infinity to end this warning',

@@ -67,16 +67,19 @@ def test_without_the_option_hung_work_is_logged_and_keeps_its_key(stage):
         actor.lead(key)
     assert owner.ask("acquire owned 0") == "1"
     hangs = [content.hang("content stuck"), hung.hang("hung stuck"), member.hang("0 stuck")]
+    job = stage.actor("job", STEADY)
+    hangs.append(job.send("job nightly 7 - 0 pause").paused())
     proxy("hold hung")
     assert silent.ask("hang silent inside") == "ok"
 
-    warned = hung, silent, member
+    warned = hung, silent, member, job
     wait_until(lambda: all("no progress" in actor.said() for actor in warned), 120)
     holds_for(STEADY / 1000, lambda: [actor.said().count("no progress") for actor in (
-        *warned, content, owner)] == [1, 1, 1, 0, 0])
+        *warned, content, owner)] == [1, 1, 1, 1, 0, 0])
     assert re.search("max_?stall", hung.said(), re.I)
-    assert [actor.losses() for actor in stage.actors] == [[]] * 5
-    assert [hang.go() for hang in hangs] + [owner.ask("write owned late")] == ["ok"] * 4
+    assert [actor.losses() for actor in stage.actors] == [[]] * 6
+    assert [hang.go() for hang in hangs] + [owner.ask("write owned late")] == [
+        "ok", "ok", "ok", "ran", "ok"]
     before = len(stage.notes("hung"))
     wait_until(lambda: len(stage.notes("hung")) > before)
     assert hung.terms() == content.terms() == [1]

@@ -1,4 +1,5 @@
 """How an owner begins, and the claim, which takes a key without a campaign."""
+import math
 from uuid import UUID
 
 from .._arguments import Duration, Key, key_text, seconds, text
@@ -38,6 +39,7 @@ class Candidate:
         self.lease.begin(me, session.settings, session.runtime.me(), self.max_hold, sent)
         if self.job:
             self.job.begin()
+            self.lease.is_unlimited_job = self.max_hold == math.inf
         session.renewal.add(self.lease)
         session.waiters.won[self.lease.name] = self.lease
         self.lease.log_change("acquired")

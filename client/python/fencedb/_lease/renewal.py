@@ -100,7 +100,8 @@ class Renewal:
             return []
         due = [one for one in leases if one.renew_at <= began + renewal_interval(self.seconds) / 2]
         for one in due:
-            self.watch.examine(one.progress, one.name, one.holder, one.standing)
+            self.watch.examine(one.progress, one.name, one.holder,
+                               one.standing or one.is_unlimited_job)
         return sorted(filter(Lease.may_renew, due), key=lambda one: one.lost_at)
 
     async def make_way(self) -> None:

@@ -50,17 +50,17 @@ class StallWatch:
         self.warn_after = math.inf if max_stall else QUIET_LEASES * lease
 
     def examine(self, progress: Progress, name: tuple[str, str], holder: object,
-                standing: bool) -> None:
+                may_warn: bool) -> None:
         """Call when the key's renewal is due."""
         if (silence := progress.silence()) >= self.limit and not progress.stalled:
             progress.stalled = True
             warn("%s stops renewing %s, whose work has stalled for %s s%s", self.label,
                  describe(*name), f"{silence:.1f}", whereabouts(progress.worker or holder))
-        elif standing and silence >= self.warn_after:
+        elif may_warn and silence >= self.warn_after:
             self.warn_after = 2 * silence
             warn("%s keeps %s, whose work has shown no progress for %s s; set max_stall to give up"
                  " the key of work that hangs, or to math.inf to end this warning%s", self.label,
-                 describe(*name), f"{silence:.1f}", whereabouts(progress.worker))
+                 describe(*name), f"{silence:.1f}", whereabouts(progress.worker or holder))
 
 
 def whereabouts(reference: Any) -> str:

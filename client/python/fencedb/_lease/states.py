@@ -42,6 +42,7 @@ class Lease:
     owner: Any = None  # what every `open` of such a key returns
     standing = False  # a leader's key, a shard or a member key, which is wanted again at once
     is_member_key = False
+    is_unlimited_job = False  # It has no max_hold, so it keeps its key if it hangs.
     lost = False  # it has ended other than by a release
     superseded = False  # some call was refused with one of those codes, even after a loss
     release_sent = False  # even without an answer, or in the application's transaction
