@@ -36,8 +36,7 @@ func WithOnOvertaken(overtaken func(stored int64)) Option {
 // the owner then stay alive until a lease after the transaction has ended, because database/sql
 // rolls back a transaction whose context ends.
 //
-// After a lost connection, Once repeats the mark for 0.4 leases, but for 5 to 30 s, unless ctx ends
-// or the key is lost.
+// After a lost connection, Once repeats the mark for one lease, unless ctx ends or the key is lost.
 //
 // The error is ErrRefused if the key was lost before the tick was marked, and ErrUnknownOutcome if
 // the marking got no reply. The others are those of Session.Acquire, of work and of ctx.
@@ -144,7 +143,7 @@ func (o *Owner) markOn(ctx context.Context, on querier, steps string) (bool, err
 }
 
 // markOnPool sends the mark even if ctx has ended. Without its mark the job would run again, so
-// after a lost connection it is repeated for one call deadline, while ctx and the ownership last.
+// after a lost connection it is repeated for one lease, while ctx and the ownership last.
 func (o *Owner) markOnPool(ctx context.Context, steps string) (bool, error) {
 	s := o.name.session
 	mark := func(ctx context.Context) (bool, error) {
@@ -153,7 +152,7 @@ func (o *Owner) markOnPool(ctx context.Context, steps string) (bool, error) {
 			return o.markOn(ctx, on, steps)
 		})
 	}
-	limited, cancel := context.WithTimeout(ctx, s.deadline)
+	limited, cancel := context.WithTimeout(ctx, s.lease)
 	defer cancel()
 	done, err := repeated(context.WithoutCancel(ctx), s, s.deadline, nil, mark)
 	for (isBroken(err) || isReadOnly(err)) && o.Sleep(limited, renewalPause(s.lease)) == nil {

@@ -191,7 +191,7 @@ class Ownership {
   async settle() {
     const { lease, steps, ofApplication } = this;
     // Without its mark a job would run again, so it outlasts a short outage.
-    if (steps) this.#repeatUntil = now() + lease.session.deadline;
+    if (steps) this.#repeatUntil = now() + lease.session.lease;
     const open = lease.loss ? [] : await ofApplication.stillOpen().catch((error) => {
       if (steps) throw error;
       return [];

@@ -53,7 +53,7 @@ bool conclude(const OwnerState& owner, const std::string& steps) {
   // The repeats end before the lease lapses, which would hide the error of the last one.
   const Duration lease = owner.session->options.lease;
   const Duration pause = renewal_pause(lease);
-  const Instant end = now() + call_deadline(lease);
+  const Instant end = now() + lease;
   const auto has_time = [&](const Error& error) {
     return is_unanswered(error) && now() + 2 * pause < std::min(end, owner.loss_time()) &&
            !owner.log->latch() && !owner.session->is_closed();

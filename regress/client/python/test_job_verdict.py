@@ -249,4 +249,4 @@ def test_closing_the_session_ends_the_repeats_of_a_mark(cut_off, proxied):
             cut_off.once("app", "a", 1):
         closing = Background(close_during_repeats)
     closing.get()
-    assert int(proxied[0].ask("barred")) < 20, "it went on for the whole call deadline"
+    assert int(proxied[0].ask("barred")) < 20, "it went on for the whole lease"

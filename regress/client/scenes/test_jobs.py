@@ -119,14 +119,16 @@ def test_a_long_outage_ends_the_repeats_of_a_mark(client, own, start):
 def test_a_mark_that_is_never_answered_has_an_unknown_outcome(stage, deposed):
     """Renewals go on, so only the client's limit or the depose can end the repeats."""
     port, order = stage.proxy()
-    a = stage.actor(lease=STEADY, port=port)
+    a = stage.actor(lease=2 * STEADY, port=port)
     order("bar fence_finish")
+    began = time.monotonic()
     job = a.send("job k 7 - 0 own[ insert:o ]")
     wait_until(lambda: order("barred"))
     if deposed:
         stage.one("SELECT fence_depose('scene', 'k')")
 
     assert job.answer() == "unknown_outcome" and not is_marked(stage)
+    assert deposed or time.monotonic() - began > 1.6 * STEADY / 1000, "it has not lasted a lease"
 
 
 @plays("postgresql", "sql", long=True, without={"cpp", *cast.WITHOUT_CANCEL})
@@ -140,7 +142,7 @@ def test_a_cancellation_ends_the_repeats_of_a_mark(stage):
     before = order("barred")
 
     assert job.answer() == ("cancelled" if stage.client == "python_async" else "unknown_outcome")
-    assert order("barred") - before < 10, "it went on for the whole call deadline"
+    assert order("barred") - before < 10, "it went on for the whole lease"
 
 
 @plays("postgresql", "sql", long=True)

@@ -272,5 +272,5 @@ test("the session's close ends the repeats of a mark", async (t) => {
     { name: 'UnknownOutcome', message: /^cannot confirm that tick 1 of .* is done/ });
   await until(async () => await order('barred') > 2);
   await Promise.all([keys.close(), failed]);
-  assert.ok(await order('barred') < 20, 'it went on for the whole call deadline');
+  assert.ok(await order('barred') < 20, 'it went on for the whole lease');
 });
