@@ -67,8 +67,12 @@ var (
 // endsConnection tells whether a server says with this very error that it is unavailable.
 func endsConnection(cause error) bool {
 	state := sqlState(cause)
-	return state == "XX000" && isFatal(cause) || brokenState.MatchString(state) &&
-		!(state == "08P01" && final08P01.MatchString(cause.Error()))
+	if state == "XX000" {
+		// Only a proxy names no routine. Neon's has the severity ERROR, also for a wrong password.
+		return isFatal(cause) ||
+			field(cause, "Routine") == "" && !strings.Contains(cause.Error(), "authentication failed")
+	}
+	return brokenState.MatchString(state) && !(state == "08P01" && final08P01.MatchString(cause.Error()))
 }
 
 // isFatal tells whether this very error is a server's FATAL or PANIC.

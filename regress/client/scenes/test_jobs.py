@@ -101,6 +101,22 @@ def test_a_job_that_returns_during_a_restart_runs_once(client, own, start):
         assert len(stage.notes()) == len(endings) - 1 and not is_marked(stage)
 
 
+@plays("postgresql", without=set(cast.HAS) - cast.GO, also=["go_pq"])
+def test_a_mark_outlasts_a_proxy_that_refuses_logins_with_an_error(stage):
+    """Neon's proxy has that code and severity for an outage, and also for a wrong password."""
+    port, order = stage.proxy()
+    job = stage.actor(lease=60000, port=port).send("job k 7 - 0 own[ insert:o ] pause").paused()
+    order("refuse ERROR:XX000 Couldn't connect to compute node")
+    order("cut")
+    let_return(stage.actors[0], job)
+    wait_until(lambda: order("refused") > 5 or job.reply())
+    order("admit")
+    assert job.answer() == "ran" and is_marked(stage)
+
+    order("refuse ERROR:XX000 password authentication failed for user 'app'")
+    assert stage.actor("b", late=True, port=port).send("lead j").answer() in ("other", "setup")
+
+
 @plays("postgresql", "sql", long=True)
 @minimal
 def test_a_long_outage_ends_the_repeats_of_a_mark(client, own, start):
