@@ -120,7 +120,8 @@ export interface SessionOptions<D = number> {
    * Milliseconds without progress after which a key is no longer renewed; at least `lease`. The key
    * is then lost when a quarter of its lease is left. `Owner.progress` says what counts as
    * progress. By default the key is kept, and a warning is logged if the work of a leader or a
-   * shard shows no progress for ten leases. `Infinity` keeps the key without that warning.
+   * shard, or a job without `maxHold`, shows no progress for ten leases.
+   * `Infinity` keeps the key without that warning.
    */
   maxStall?: D;
 }

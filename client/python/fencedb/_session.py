@@ -35,7 +35,8 @@ class Session[Connection]:
         max_stall: Seconds without progress after which a key is no longer renewed; at least the
             lease. The key is then lost, and its open `transaction()` is ended. `Owner.progress`
             says what counts as progress. With None, the key is kept, and a warning is logged if the
-            work of a leader or a shard shows no progress for ten leases. `math.inf` keeps the key
+            work of a leader, a shard or a job without `max_hold` shows no progress for ten
+            leases. `math.inf` keeps the key
             without that warning.
         max_connections: The most connections to PostgreSQL, at least 3. One renews, one is kept
             for calls, and calls and transactions share the rest in order of arrival. Nested

@@ -95,7 +95,7 @@ async def end_normally(ownership: Ownership) -> None:
     if ownership.connection and not ownership.job:
         return
     if ownership.job:  # Without its mark the job would run again, so it outlasts a short outage.
-        ownership.repeat_until = now() + ownership.session.pool.deadline
+        ownership.repeat_until = now() + ownership.session.seconds
     if transaction := await outlasting_transaction(ownership):
         ownership.require_key()
     if job := ownership.job:
