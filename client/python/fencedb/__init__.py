@@ -6,7 +6,7 @@ from ._async_owner import AsyncOwner
 from ._async_session import AsyncSession
 from ._current import carry, unfenced
 from ._errors import (Conflict, ConnectionLost, Contended, FenceError, Refused, SetupError,
-                      UnknownOutcome)
+                      StaleObject, UnknownOutcome)
 from ._extension import load, loadable_path, sql_edition
 from ._fleet.hash import shard_of
 from ._follow import current_owner, follow_owner
@@ -20,6 +20,6 @@ __version__ = "0.10.0"
 """The version of this package. The database's Fence can have another."""
 __all__ = ["AsyncFleet", "AsyncHandle", "AsyncLeader", "AsyncOwner", "AsyncSession", "AsyncShard",
            "Conflict", "ConnectionLost", "Contended", "Entry", "FenceError", "Fleet", "Handle",
-           "Leader", "Owner", "Refused", "Session", "SetupError", "Shard", "UnknownOutcome",
-           "carry", "current_owner", "follow_owner", "lead", "lead_async", "load", "loadable_path",
-           "shard_of", "sql_edition", "unfenced"]
+           "Leader", "Owner", "Refused", "Session", "SetupError", "Shard", "StaleObject",
+           "UnknownOutcome", "carry", "current_owner", "follow_owner", "lead", "lead_async", "load",
+           "loadable_path", "shard_of", "sql_edition", "unfenced"]

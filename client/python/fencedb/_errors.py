@@ -47,6 +47,14 @@ class Conflict(FenceError):
     """The log already has another entry at this idx."""
 
 
+class StaleObject(FenceError):
+    """An object of Django or SQLAlchemy was read before the key was taken, and its row has changed
+    since. It was not saved, because that would overwrite the change. Load it inside the block.
+
+    The key is still owned. As after any failed write, the transaction must roll back. A web server
+    should answer with the status 409."""
+
+
 class SetupError(FenceError):
     """Fence is missing, too old or misconfigured. The message says what to do."""
 

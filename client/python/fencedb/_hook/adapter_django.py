@@ -25,6 +25,8 @@ from .connection_state import HookedConnection, require_names
 from .copies import reserve
 from .current_block import Block
 from .pipeline_psycopg import can_pipeline, is_original
+from .stale_django import watch_models
+from .stale_objects import savepoints_of
 
 aliases: dict[str, bool] = {}  # Each hooked alias has its require_owner here.
 Own = Callable[..., Any]  # This is Django's method, bound to its object.
@@ -135,9 +137,13 @@ def connect(wrapper: Any, own: Own) -> None:
         raise
 
 
-def commit(wrapper: Any, own: Own) -> Any:
+def commit(wrapper: Any, own: Own) -> None:
     try:
-        return own() if wrapper.connection is None else through_hook(state_of(wrapper), COMMIT, own)
+        if wrapper.connection is None:
+            own()
+        else:
+            through_hook(state_of(wrapper), COMMIT, own)
+        savepoints_of(wrapper).end(has_committed=True)
     except FenceError:
         # atomic does this only after Django's errors. It drops the callbacks of on_commit.
         try:
@@ -148,6 +154,7 @@ def commit(wrapper: Any, own: Own) -> Any:
 
 
 def roll_back(wrapper: Any, own: Own) -> None:
+    savepoints_of(wrapper).end(has_committed=False)
     if wrapper.connection is None or not (hooked := state_of(wrapper)).has_owned_transaction():
         own()
         return
@@ -155,6 +162,16 @@ def roll_back(wrapper: Any, own: Own) -> None:
         through_hook(hooked, ROLLBACK, own)
     except FenceError as loss:  # After the error below, atomic closes the connection.
         raise import_module("django.db").OperationalError(str(loss)) from loss
+
+
+def set_savepoint(wrapper: Any, own: Own, sid: str) -> None:
+    own(sid)
+    savepoints_of(wrapper).begin(sid)
+
+
+def roll_back_to(wrapper: Any, own: Own, sid: str) -> None:
+    own(sid)
+    savepoints_of(wrapper).return_to(sid)
 
 
 def close(wrapper: Any, own: Own) -> None:
@@ -209,7 +226,8 @@ def destroy_test_db(creation: Any, own: Own, *arguments: Any, **options: Any) ->
 
 REPLACED: dict[str, Own] = {
     "connect": connect, "_prepare_cursor": prepare_cursor, "_commit": commit,
-    "_rollback": roll_back, "_close": close, "on_commit": on_commit}
+    "_rollback": roll_back, "_close": close, "on_commit": on_commit, "_savepoint": set_savepoint,
+    "_savepoint_rollback": roll_back_to}
 
 
 def replace(kind: Any, name: str, way: Own, alias_of: Callable[[Any], str]) -> None:
@@ -244,6 +262,7 @@ def hook(connection: Any, require_owner: bool) -> None:
     require_names(version, db.backends.utils.CursorWrapper, "_execute", "_executemany")
     require_names(version, db.transaction.atomic(), "_from_testcase")
     reserve(type(wrapper))
+    watch_models(version, aliases)
     for name, way in REPLACED.items():
         replace(type(wrapper), name, way, lambda one: str(one.alias))
     replace(type(wrapper.creation), "destroy_test_db", destroy_test_db,

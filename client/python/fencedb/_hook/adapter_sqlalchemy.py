@@ -20,6 +20,7 @@ from .assert_statement import through_hook
 from .connection_state import HookedConnection, require_names
 from .copies import is_in_foreign_block, reserve
 from .pipeline_psycopg import can_pipeline, is_original
+from .stale_sqlalchemy import keep_reading, watch_objects
 
 EXECUTES = "do_execute", "do_executemany", "do_execute_no_params"
 ENDS = {"do_commit": COMMIT, "do_rollback": ROLLBACK, "do_close": ROLLBACK, "do_terminate": None}
@@ -171,6 +172,8 @@ def watch_sessions() -> None:
     @wraps(modified)
     def on_modified(state: Any, *arguments: Any, **options: Any) -> Any:
         orm_changes.note_change(state)
+        if options.get("is_userland"):
+            keep_reading(state, arguments[1])
         return modified(state, *arguments, **options)
 
     @wraps(attach)
@@ -187,6 +190,7 @@ def watch_sessions() -> None:
     orm.Session._flush = on_flush
     listen(orm.Session, "before_flush", lambda session, *_: orm_changes.refuse_late(session))
     listen(orm.Session, "after_transaction_end", lambda session, _: orm_changes.pending(session))
+    watch_objects()
 
 
 def require_support(dialect: Any) -> None:
@@ -201,7 +205,7 @@ def require_support(dialect: Any) -> None:
     require(dialect.dispatch.do_execute, "parent_listeners")
     require(import_module("sqlalchemy.util"), "await_only", "greenlet_spawn")
     require(orm.InstanceState, "_modified_event")
-    require(orm.Session, "_before_attach", "_flush")
+    require(orm.Session, "_before_attach", "_flush", "_merge")
     if dialect.driver == "asyncpg":
         module = import_module("sqlalchemy.dialects.postgresql.asyncpg")
         require(getattr(module, "AsyncAdapt_asyncpg_connection", None), "_transaction")
