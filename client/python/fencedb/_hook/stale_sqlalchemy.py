@@ -38,7 +38,7 @@ def database_of(bind: Any) -> object:
 
 
 def origin_of(state: Any) -> Origin:
-    origin: Origin = vars(state).get(ORIGIN, NOWHERE)
+    origin: Origin = getattr(state, ORIGIN, NOWHERE)
     return origin
 
 
@@ -88,9 +88,9 @@ def note_query(own: Own, context: Any, /, *arguments: Any, **options: Any) -> No
 
 
 def on_load(state: Any, context: Any) -> None:
-    """This runs for every row, so it must stay cheap. `merge` calls it without a context."""
-    if context is not None:
-        state.__dict__[ORIGIN] = context.attributes.get(ORIGIN) or first_row(context)
+    """This runs for every row, so it avoids `vars`, which would create a dict for each."""
+    if context is not None:  # `merge` has none.
+        setattr(state, ORIGIN, context.attributes.get(ORIGIN) or first_row(context))
 
 
 def first_row(context: Any) -> Origin:
@@ -109,9 +109,9 @@ def on_refresh(state: Any, context: Any, keys: Iterable[str] | None) -> None:
                 keep(state, key, last._replace(value=state.dict[key]))
     elif hasattr(context, "attributes"):  # A composite sends this event without a query.
         origin = context.attributes.get(ORIGIN) or first_row(context)
-        if keys is None or ORIGIN not in state.__dict__:
+        if keys is None or not hasattr(state, ORIGIN):
             forget(state, None)
-            state.__dict__[ORIGIN] = origin
+            setattr(state, ORIGIN, origin)
         elif origin.database:
             for key in state.dict.keys() & keys:
                 vars(state).get(MERGED, {}).pop(key, None)
@@ -161,7 +161,7 @@ def note_saved(session: Any, connection: Any, state: Any, keys: Iterable[str]) -
     """The object from which `merge` has copied a field is saved too, and may be merged again."""
     if origin_of(state).database != (database := database_of(connection)):
         forget(state, None)
-        vars(state)[ORIGIN] = Origin(database, None)
+        setattr(state, ORIGIN, Origin(database, None))
     autocommits = connection.connection.dbapi_connection.autocommit
     outcome, owners = None if autocommits else savepoints_of(session).current(), current_owners()
     merged = vars(state).pop(MERGED, {})
