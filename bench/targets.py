@@ -6,12 +6,14 @@ from figure import Figure
 HOLDS = {"<=": operator.le, "<": operator.lt, ">=": operator.ge, "=": operator.eq}
 
 # The parts that measure them.
-PARTS = ("job", "append", "batch", "locks", "campaigns", "rush", "sqlite", "released", "released_extensions")
+PARTS = ("job", "objects", "append", "batch", "locks", "campaigns", "rush", "sqlite", "released",
+         "released_extensions")
 TARGETS = [
     ("a job on psycopg 3 or pg: round trips added to a statement", "job.added_trips", "<= 0"),
     ("… in transactions, time vs an advisory lock, with 1 ms of delay: extension",
      "job.transactions.extension.ms_ratio", "<= 1.2"),
     ("… SQL edition", "job.transactions.sql.ms_ratio", "<= 1.3"),
+    ("loading a row in Django or SQLAlchemy outside a block, CPU vs no hook", "objects.ratio", "<= 1.25"),
     ("PostgreSQL: fenced_append, CPU vs an INSERT", "pg.append.cpu_ratio", "<= 1.15"),
     ("… a batch of 100", "pg.batch100.cpu_ratio", "<= 0.8"),
     ("… delegation_grant and release, flushes", "delegation.pair.flushes", "= 0"),
