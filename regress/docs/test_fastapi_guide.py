@@ -46,6 +46,19 @@ def test_a_busy_order_gets_409_and_a_deposed_request_stores_nothing(project):
         assert (first.result(), project.rows("TABLE invoice")) == (503, [])
 
 
+@pytest.mark.parametrize("theirs, status, stored", [(0, 200, 1), (100, 409, 100)])
+def test_an_object_of_a_dependency_gets_409_if_its_row_has_changed(project, theirs, status, stored):
+    project.db.execute("INSERT INTO invoice VALUES (1, 0)")
+    _, post = serve(project, "contexts:app")
+    with ThreadPoolExecutor() as threads:
+        request = threads.submit(post, "/add/1")
+        pid = project.wait_for_quote()
+        project.db.execute("UPDATE invoice SET cents = %s", [theirs])
+        project.answer_quote(pid, 0)
+
+        assert (request.result(), project.rows("TABLE invoice")) == (status, [(1, stored)])
+
+
 @pytest.mark.expects_in_log("not_asserted")
 def test_what_escapes_the_hook_is_reported_and_then_refused(project):
     def has_reported():

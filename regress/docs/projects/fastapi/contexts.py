@@ -51,6 +51,19 @@ async def get_db():
         yield db
 
 
+async def check_permission(order_id: int, db=Depends(get_db)):
+    invoice = await db.get(Invoice, order_id)
+    await quote(order_id)
+    return invoice
+
+
+@app.post("/add/{order_id}")
+@keys.owning("orders", "{order_id}")
+async def add(order_id: int, invoice=Depends(check_permission), db=Depends(get_db)):
+    invoice.cents += 1
+    await db.commit()
+
+
 @app.post("/loop")
 async def read_one_order_and_write_the_next(commits: bool, db=Depends(get_db)):
     async with keys.acquire("orders", 1):
