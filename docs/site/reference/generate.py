@@ -19,8 +19,8 @@ HERE = Path(__file__).parent
 FIRST = {
     "python": """lead Session Session.acquire Session.once Session.join Session.locate Session.claim
         Owner Owner.transaction Owner.assert_on Owner.finish Owner.wrap Fleet Shard FenceError
-        Refused Contended Conflict SetupError ConnectionLost UnknownOutcome lead_async AsyncSession
-        AsyncOwner AsyncFleet AsyncShard""",
+        Refused Contended StaleObject Conflict SetupError ConnectionLost UnknownOutcome lead_async
+        AsyncSession AsyncOwner AsyncFleet AsyncShard""",
     "node": """lead LeadOptions Session SessionOptions AcquireOptions OnceOptions JoinOptions
         Session.constructor Session.acquire Session.once Session.join Session.locate Owner
         Owner.transaction Owner.assertOn Owner.finish Owner.wrap Fleet Shard FenceError Refused
