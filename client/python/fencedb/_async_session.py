@@ -10,6 +10,7 @@ from ._connection.secret import new_writer
 from ._fleet.member import Member
 from ._fleet.roster import locate
 from ._handles import AsyncHandle, AsyncLeader, leading, periodic
+from ._hook.current_block import Skipped
 from ._join import AsyncShard, Joining
 from ._lease.campaign import acquire
 from ._lease.candidate import claim
@@ -108,7 +109,8 @@ class AsyncSession[Connection]:
             async with AsyncOwner[Connection]._of(ownership) as owner:
                 yield owner
         else:
-            yield None
+            with Skipped(ownership):
+                yield None
 
     @overload
     def owning[Function: Callable[..., Any]](

@@ -11,7 +11,7 @@ CONTEXT_MANAGERS = [cast(Any, one)(iter).__code__ for one in (contextmanager, as
 
 
 class Scope:
-    """One with statement. Unless it is an owner's Block, it hides the owners outside it."""
+    """One with statement. That of `unfenced` has this very class, and hides those outside it."""
 
     def enter(self) -> None:
         self.token = scopes.set((*(one for one in scopes.get() if not self.replaces(one)), self))
@@ -34,6 +34,14 @@ class Scope:
 
 
 scopes: ContextVar[tuple[Scope, ...]] = ContextVar("fencedb_scopes", default=())  # outermost first
+
+
+def visible_scopes() -> list[Scope]:
+    """Returns the scopes inside the innermost `unfenced`. The outermost comes first."""
+    visible: list[Scope] = []
+    for scope in scopes.get():
+        visible = [] if type(scope) is Scope else [*visible, scope]
+    return visible
 
 
 @contextmanager

@@ -9,6 +9,7 @@ from ._connection.secret import new_writer
 from ._fleet.member import Member
 from ._fleet.roster import locate
 from ._handles import Handle, Leader, leading, periodic
+from ._hook.current_block import Skipped
 from ._join import Fleet, Shard, start
 from ._lease.campaign import acquire
 from ._lease.candidate import claim
@@ -129,6 +130,9 @@ class Session[Connection]:
         `Session.acquire` does, and yields the owner, or None if the job is to be skipped. It needs
         `tick`, `min_interval` or both.
 
+        The block runs in either case, so put the work under `if owner:`. In the block of a skipped
+        job, a connection of `follow_owner` refuses statements, except in `unfenced`.
+
         The run is done when the transaction given to `Owner.finish` commits. Without that call, it
         is done when the block ends normally, unless its writes have failed. The table is in
         docs/reference/clients.md. A skip is logged with its reason.
@@ -154,7 +158,8 @@ class Session[Connection]:
             with Owner[Connection]._of(ownership) as owner:
                 yield owner
         else:
-            yield None
+            with Skipped(ownership):
+                yield None
 
     @overload
     def owning[Function: Callable[..., Any]](

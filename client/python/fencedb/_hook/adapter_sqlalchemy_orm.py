@@ -12,7 +12,7 @@ from .._current import only_within, scopes
 from .._errors import SetupError
 from .._runtime import worker
 from .copies import IMPORTED_TWICE, THIS_COPY, is_in_foreign_block
-from .current_block import Block, current_blocks
+from .current_block import Block, current_blocks, refusal_of_skipped_job
 
 HOOK = f"_fence_hook_{THIS_COPY}"  # A hooked dialect has this attribute.
 # Each Session maps the state of a changed object to the blocks in which it was changed.
@@ -22,11 +22,12 @@ changes: weakref.WeakKeyDictionary[Any, weakref.WeakKeyDictionary[Any, set[Block
 
 def note_change(state: Any, session: Any = None) -> None:
     """Call before an object is modified, or is added to or deleted in `session`."""
-    blocks, is_foreign = current_blocks(), is_in_foreign_block()
-    if not (blocks or changes or is_foreign) or (session := session or state.session) is None:
+    blocks = current_blocks()
+    refusal = SetupError(IMPORTED_TWICE) if is_in_foreign_block() else refusal_of_skipped_job()
+    if not (blocks or changes or refusal) or (session := session or state.session) is None:
         return
-    if is_foreign and hooked_dialect(session, state):
-        raise SetupError(IMPORTED_TWICE)
+    if refusal and hooked_dialect(session, state):
+        raise refusal
     if state in changes.get(session, ()) and not is_pending(state, session, None):
         del changes[session][state]  # The object was refreshed or expunged since.
     if blocks:

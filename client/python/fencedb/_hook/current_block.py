@@ -5,7 +5,7 @@ from typing import Any
 from .._clock import now
 from .._connection import statements as sql
 from .._connection.transient_errors import ignoring_database_errors
-from .._current import Scope, scopes
+from .._current import Scope, scopes, visible_scopes
 from .._errors import FenceError, Refused
 from .._lease.session_state import SessionState
 from .._logger import describe, escape, warn_once
@@ -16,20 +16,37 @@ from .._transaction.ownership import Ownership
 MOST_FLUSHES = 100  # SQLAlchemy's commit has the same limit for each Session.
 
 
-class Block(Scope):
+class KeyScope(Scope):
+    """The with statement of a key. Once ended, it refuses its tasks until they own the key anew."""
+
+    def __init__(self, ownership: Ownership) -> None:
+        self.ownership, self.ended = ownership, False
+
+    def replaces(self, outer: Scope) -> bool:
+        return isinstance(outer, (type(self), Skipped)) and outer.ended and (
+            not Block.are_followed or outer.ownership.lease.name == self.ownership.lease.name)
+
+
+class Skipped(KeyScope):
+    """The with statement of a job that is not due. Python cannot keep its block from running."""
+
+    def __enter__(self) -> None:
+        self.enter()
+
+    def __exit__(self, *_: object) -> None:
+        self.ended = True
+        self.leave()
+
+
+class Block(KeyScope):
     are_followed = False  # It becomes true when this process calls follow_owner.
 
     def __init__(self, ownership: Ownership, owner: Any = None) -> None:
-        self.ownership, self.owner = ownership, owner
-        self.ended = False
+        super().__init__(ownership)
+        self.owner = owner
         self.refusal: Refused | None = None
         # These functions send what an ORM has held back. Each is told whether it may await.
         self.flushes: dict[object, Callable[[bool], Awaitable[None]]] = {}
-
-    def replaces(self, outer: Scope) -> bool:
-        """An ended block goes on refusing its tasks, until they own its key anew."""
-        return isinstance(outer, Block) and outer.ended and (
-            not Block.are_followed or outer.ownership.lease.name == self.ownership.lease.name)
 
     def holds(self, session: SessionState, name: tuple[str, str]) -> bool:
         """Whether it owns that key of the session's database, which may not be known yet."""
@@ -106,10 +123,17 @@ def raise_instead(final: BaseException | None, error: BaseException | None) -> N
 
 def current_blocks() -> list[Block]:
     """Returns the blocks inside the innermost `unfenced`. The outermost comes first."""
-    blocks: list[Block] = []
-    for scope in scopes.get():
-        blocks = [*blocks, scope] if isinstance(scope, Block) else []
-    return blocks
+    return [one for one in visible_scopes() if isinstance(one, Block)]
+
+
+def refusal_of_skipped_job() -> Refused | None:
+    """Returns the error for a statement, if the running code is in the block of a skipped job."""
+    for scope in visible_scopes():
+        if isinstance(scope, Skipped):
+            return Refused(f"the job of {describe(*scope.ownership.lease.name)} is skipped, but its"
+                           " block uses the database; put the job's work under `if owner:`, and"
+                           " other statements behind the block or in fencedb.unfenced()")
+    return None
 
 
 class Using[Kind]:
