@@ -6,14 +6,14 @@ import inspect
 import re
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import lru_cache, partial, wraps
 from importlib import import_module
 from typing import Any
 
 from .._connection import statements as sql
-from .._current import also_within, scopes, unfenced
+from .._current import Scope, also_within, only_within, scopes
 from .._errors import FenceError, SetupError
 from .._lease.session_state import all_sessions
 from .._logger import warn_once
@@ -23,7 +23,7 @@ from .._transaction.watched_connection import MOST_CLASSES
 from .assert_statement import HookedCall, through_hook
 from .connection_state import HookedConnection, require_names
 from .copies import reserve
-from .current_block import Block
+from .current_block import Block, current_blocks
 from .pipeline_psycopg import can_pipeline, is_original
 from .stale_django import watch_models
 from .stale_objects import savepoints_of
@@ -130,7 +130,7 @@ def prepare_cursor(wrapper: Any, own: Own, driver_cursor: Any) -> Any:
 def connect(wrapper: Any, own: Own) -> None:
     """The receivers of connection_created need no owner, and must not be left half done."""
     try:
-        with nullcontext() if scopes.get() else unfenced():
+        with only_within((Scope(), *current_blocks())):  # This leaves out a skipped job.
             own()
     except FenceError:
         wrapper.close()

@@ -17,7 +17,7 @@ from .._transaction.ownership import Ownership
 from .changed_rows import has_changed_rows, is_write
 from .connection_state import HookedConnection
 from .copies import IMPORTED_TWICE, is_in_foreign_block
-from .current_block import raise_instead
+from .current_block import raise_instead, refusal_of_skipped_job
 from .pipeline_psycopg import Pipeline
 from .transaction_state import FencedTransaction, HookedTransaction, State
 
@@ -156,6 +156,8 @@ class HookedCall:
         connection, kind = self.connection, self.kind
         if is_in_foreign_block():
             raise SetupError(IMPORTED_TWICE)
+        if kind is Kind.STATEMENT and (refusal := refusal_of_skipped_job()):
+            raise refusal
         if kind is Kind.STATEMENT and connection.lacks_owner():
             raise Refused(NO_OWNER)
         if self.unasserted():

@@ -10,7 +10,7 @@ from .._transaction.application_drivers import Joined
 from .._transaction.control import Control, Kind, classify
 from .._transaction.ownership import Ownership
 from .copies import is_in_foreign_block
-from .current_block import Block, current_blocks
+from .current_block import Block, current_blocks, refusal_of_skipped_job
 from .transaction_state import FencedTransaction, HookedTransaction
 
 READY = 1  # This is psycopg2's status while it believes that no transaction is open.
@@ -89,8 +89,8 @@ class HookedConnection:
 
     def needs_hook(self) -> bool:
         """Otherwise a call goes straight to the driver."""
-        return self.has_owned_transaction() or bool(self._calls or self.blocks()
-                                                    or self.lacks_owner() or is_in_foreign_block())
+        return bool(self.has_owned_transaction() or self._calls or self.blocks()
+                    or self.lacks_owner() or is_in_foreign_block() or refusal_of_skipped_job())
 
     # An adapter may override the following methods.
 
