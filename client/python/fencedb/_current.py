@@ -72,9 +72,9 @@ def unfenced() -> Iterator[None]:
 
 
 def carry[Function: Callable[..., Any]](function: Function) -> Function:
-    """Returns a function that runs with the owners that are current now. Give it to a thread or an
-    executor, which would otherwise run unfenced. Once their block has ended, its statements are
-    refused.
+    """Returns a function that runs with the owners that are current now. Give it to a thread,
+    which would otherwise run unfenced. A ThreadPoolExecutor needs it only if its with statement is
+    not inside their block. Once that block has ended, the function's statements are refused.
 
     Args:
         function: A plain or async function. A generator function raises TypeError.

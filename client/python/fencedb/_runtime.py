@@ -121,6 +121,11 @@ def worker() -> object:
     return running_loop() and asyncio.current_task() or threading.current_thread()
 
 
+def is_ended_thread(one: object) -> bool:
+    """It avoids `is_alive`, which raises for an ended thread that Python did not start."""
+    return isinstance(one, threading.Thread) and one not in threading.enumerate()
+
+
 def cancellations() -> int:
     """Returns how often the running task has been asked to end."""
     task = asyncio.current_task()

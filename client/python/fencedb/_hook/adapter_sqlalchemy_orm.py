@@ -2,6 +2,7 @@
 
 If it sent them after the block, no owner would be current."""
 import asyncio
+import gc
 import weakref
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
@@ -10,7 +11,7 @@ from typing import Any
 
 from .._current import only_within, scopes
 from .._errors import SetupError
-from .._runtime import worker
+from .._runtime import is_ended_thread, worker
 from .copies import IMPORTED_TWICE, THIS_COPY, is_in_foreign_block
 from .current_block import Block, current_blocks, refusal_of_skipped_job
 
@@ -70,13 +71,16 @@ def hooked_dialect(session: Any, state: Any) -> Any:
 
 
 async def flush(block: Block, reference: weakref.ref[Any], user: object, awaits: bool) -> None:
+    if is_ended_thread(user) and reference():
+        gc.collect()  # If that thread's scoped_session were flushed, nobody could commit it.
     if (session := reference()) is None:
         return
     dialect = next(filter(None, (hooked_dialect(session, state) for state, blocks
                                  in pending(session).items() if block in blocks)), None)
     if not dialect:
         return
-    is_free = user is worker() or isinstance(user, asyncio.Task) and user.done()
+    is_free = (user is worker() or is_ended_thread(user)
+               or isinstance(user, asyncio.Task) and user.done())
     if not is_free or dialect.is_async and not awaits:
         block.ownership.attempt()  # `refuse_late` will refuse the changes, so a job is not done.
     elif dialect.is_async:

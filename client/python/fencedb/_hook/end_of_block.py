@@ -5,6 +5,7 @@ its COMMIT fail, so the mark and the release are left to that transaction. The h
 and releases afterwards. Nobody sees the end of one from `assert_on`, so it gets both at once.
 
 Nothing here sends on a hooked connection, because another thread or task may be using it."""
+import gc
 from contextlib import suppress
 from functools import partial
 
@@ -15,6 +16,7 @@ from .._connection.transient_errors import is_disconnect
 from .._errors import ConnectionLost, FenceError, Refused, UnknownOutcome
 from .._lease.states import State
 from .._logger import describe
+from .._runtime import is_ended_thread
 from .._transaction.application_drivers import Joined
 from .._transaction.job_steps import JobSteps
 from .._transaction.job_verdict import mark, not_done, warn_of_failure
@@ -50,6 +52,8 @@ def hooked(ownership: Ownership) -> list[HookedTransaction]:
 
 
 async def forget_ended(ownership: Ownership) -> None:
+    if any(is_ended_thread(one.connection.first_user) for one in hooked(ownership)):
+        gc.collect()  # That thread's scoped_session would keep its transaction, and so the key.
     for one in hooked(ownership):
         if not one.connection.is_in_call() and one.connection.status() in (IDLE, BROKEN):
             one.after_unseen_end()
