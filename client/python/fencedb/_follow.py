@@ -4,7 +4,7 @@ from typing import Any
 from ._async_owner import AsyncOwner
 from ._connection.connection import is_a
 from ._errors import SetupError
-from ._hook import adapter_django, adapter_psycopg_pool, adapter_sqlalchemy
+from ._hook import adapter_django, adapter_psycopg_pool, adapter_sqlalchemy, executors
 from ._hook.current_block import Block, current_blocks
 from ._owner import Owner
 
@@ -16,9 +16,10 @@ def follow_owner[Target](target: Target, *, require_owner: bool = False) -> Targ
     An owner is current in the with statement of `acquire`, `once`, `claim`, `admit` and `use`, and
     in the work of a leader, a shard or a periodic job. Elsewhere nothing changes.
 
-    Tasks inherit the current owners. Plain threads, executors and greenlets do not, unless they are
-    given `carry(function)`. The hook does not see the driver's connection under a framework's own,
-    nor a cursor of Django or a connection of psycopg_pool that was taken before this call.
+    Tasks inherit the current owners, and so do the calls of a ThreadPoolExecutor whose with
+    statement is inside their block. Other threads and greenlets do not, unless they are given
+    `carry(function)`. The hook does not see the driver's connection under a framework's own, nor a
+    cursor of Django or a connection of psycopg_pool that was taken before this call.
 
     Args:
         target: Django's `connection` or `connections[alias]`, which hooks that alias in every
@@ -46,6 +47,7 @@ def follow_owner[Target](target: Target, *, require_owner: bool = False) -> Targ
                          f" of psycopg_pool, not {type(target).__name__}; with Flask-SQLAlchemy,"
                          " pass db.engine inside app.app_context(); with anything else, use"
                          " owner.assert_on")
+    executors.hook()
     Block.are_followed = True
     return target
 
