@@ -73,12 +73,25 @@ def stall_seconds(value: Duration | None, lease: float) -> float | None:
     return limit
 
 
-def text(name: str, value: str) -> str:
+def valid_text(name: str, value: str) -> str:
     if not isinstance(value, str):
         raise TypeError(f"{name} must be a str, not {type(value).__name__}")
     if re.search("[\0\ud800-\udfff]", value):
         raise ValueError(f"{name} must be valid Unicode without NUL, not {value!r}")
     return value
+
+
+def only_text(name: str, value: object, plain: str) -> str:
+    """A member of `class Job(str, Enum)` equals its value, but prints as its name. Choosing either
+    text would give a key two owners, or hide what is stored under the other."""
+    if str(value) != plain:
+        raise TypeError(f"{name} has two texts, {str(value)!r} and {plain!r}; pass str(member) for"
+                        " the first, or member.value for the second")
+    return plain
+
+
+def text(name: str, value: str) -> str:
+    return only_text(name, value, str.__str__(valid_text(name, value)))
 
 
 def short_text(name: str, value: str, most: int = 255) -> str:
@@ -92,13 +105,15 @@ def short_text(name: str, value: str, most: int = 255) -> str:
 def key_text(key: Key) -> str:
     if isinstance(key, bool) or not isinstance(key, (str, int, UUID)):
         raise TypeError(f"key must be a str, an int or a UUID, not {type(key).__name__}")
-    return text("key", str(key))
+    if isinstance(key, int):
+        return only_text("key", key, int.__repr__(key))
+    return text("key", key if isinstance(key, str) else str(key))
 
 
 def label_text(label: str | None) -> str:
     if label is None:
         return f"{socket.gethostname()[:200]}:{os.getpid()}"
-    if len(text("label", label).encode()) > 255:
+    if len(valid_text("label", label).encode()) > 255:
         raise ValueError("label must have at most 255 bytes")
     return label
 
