@@ -16,6 +16,8 @@ from contextvars import ContextVar, copy_context
 from functools import partial
 from typing import Any
 
+from ._fork import refuse_master_of_uwsgi
+
 Work = Callable[[], Coroutine[Any, Any, None]]
 GiveUp = Callable[[], object]  # ends a wait before its deadline, unless it is `never`
 Wait = Callable[[Awaitable[Any]], Awaitable[Any]]  # lets the running event loop finish a call
@@ -63,6 +65,7 @@ class Threads:
 
     @staticmethod
     def spawn(work: Work) -> None:
+        refuse_master_of_uwsgi()
         threading.Thread(target=copy_context().run, args=(lambda: run_blocking(work()),),
                          name="fencedb", daemon=True).start()
 

@@ -168,26 +168,29 @@ with session.every("app", "a", 1, work):
     assert "db_log_handler.py" in program.said()
 
 
-# uWSGI imports this in its master, and then forks without telling Python.
+# Without lazy-apps, uWSGI imports this in its master, and then forks without telling Python.
 WSGI = """
-import atexit, os, threading, time, fencedb, psycopg
-# Python 3.14 keeps a list of the threads that wait for locks, and each entry is on its thread's
-# stack. Such a fork does not clear that list, so the worker could crash if a new thread reused one
-# of those stacks. The master's threads therefore get stacks that are too small to be reused.
-threading.stack_size(2**20)
+import atexit, os, fencedb, psycopg
 session = fencedb.Session(lambda: psycopg.connect(os.environ["DSN"]), lease="1h")
-held = session.acquire("app", "master")
-leader = session.leader("app", "leader").start()
-# A thread that waits for Python's global lock during such a fork would hang the child.
-while not (leader.is_leader and session._state.renewal.sleepers):
-    time.sleep(0.01)
-threading.stack_size(0)
+leader = session.leader("app", "leader")
+
+def hold():
+    global held
+    held = session.acquire("app", "master")
+    leader.start()
+    while not leader.is_leader:
+        held.wait_for_loss(0.01)
 
 def acquire():
     with session.acquire("app", os.getpid(), wait=0):
         with psycopg.connect(os.environ["DSN"]) as db:
             return db.execute("SELECT label FROM fence.fence_candidates WHERE key = %s",
                               [str(os.getpid())]).fetchone()[0]
+
+try:
+    at_import = AT_IMPORT
+except fencedb.SetupError as error:
+    at_import = error
 
 def application(request, start_response):
     result = CALL
@@ -196,22 +199,43 @@ def application(request, start_response):
 """
 
 
-@pytest.mark.parametrize("call, result", [
-    ("acquire()", ".*:{worker}"), ("held.loss", "the key belongs to the parent process"),
-    ("held.release()", "None"), ("leader.stop()", "None"), ("session.close()", "None"),
-    ("atexit._run_exitfuncs()", "None")])
-def test_a_worker_of_uwsgi_starts_afresh(place, database, tmp_path, call, result):
-    (tmp_path / "site.wsgi").write_text(WSGI.replace("CALL", call))
-    server = Program([Path(sys.executable).with_name("pyuwsgi"), "--master", "--http-socket",
-                      "127.0.0.1:0", "--wsgi-file", tmp_path / "site.wsgi"], own_session=True,
-                     environment={**PACKAGE, "DSN": place[1]})
-    with contextlib.ExitStack() as ending:
+@pytest.fixture(name="ask_uwsgi")
+def answer_of_uwsgi(place, tmp_path):
+    """Returns the answer to one request, in which WORKER stands for the first worker's ID."""
+    def ask(options, at_import, call):
+        (tmp_path / "site.wsgi").write_text(
+            WSGI.replace("AT_IMPORT", at_import).replace("CALL", call))
+        server = Program([Path(sys.executable).with_name("pyuwsgi"), *options.split(),
+                          "--http-socket", "127.0.0.1:0", "--wsgi-file", tmp_path / "site.wsgi"],
+                         own_session=True, environment={**PACKAGE, "DSN": place[1]})
         ending.callback(server.end)
         ending.callback(os.killpg, server.process.pid, signal.SIGKILL)
-        worker = wait_until(lambda: re.search(r"worker 1 \(pid: (\d+)", server.said()))[1]
+        worker = wait_until(lambda: re.search(r"worker 1 .*\(pid: (\d+)", server.said()))[1]
         address = re.search(r"TCP address (\S+) ", server.said())[1]
         client = ending.enter_context(contextlib.closing(HTTPConnection(address, timeout=LONGEST)))
         client.request("GET", "/")
+        return re.sub(f":{worker}$", ":WORKER", client.getresponse().read().decode())
 
-        assert re.fullmatch(result.format(worker=worker), client.getresponse().read().decode())
-        assert sorted(leases(database)) == [("leader",), ("master",)]
+    with contextlib.ExitStack() as ending:
+        yield ask
+
+
+@pytest.mark.parametrize("options, at_import", [
+    ("--master", "hold()"), ("--processes 2", "leader.start()")])
+def test_the_master_of_uwsgi_cannot_use_a_session(ask_uwsgi, database, options, at_import):
+    assert "set lazy-apps" in ask_uwsgi(options, at_import, "acquire() and at_import")
+    assert leases(database) == []
+
+
+@pytest.mark.parametrize("options, at_import", [
+    ("--master", "None"), ("--master --lazy-apps", "hold()"), ("--processes 1", "hold()")])
+def test_a_worker_of_uwsgi_can(ask_uwsgi, options, at_import):
+    assert ask_uwsgi(options, at_import, "at_import or acquire()").endswith(":WORKER")
+
+
+@pytest.mark.parametrize("call, result", [
+    ("acquire()", ".*:WORKER"), ("held.loss", "the key belongs to the parent process"),
+    ("held.release(), leader.stop(), session.close(), atexit._run_exitfuncs()", r"\(None.*")])
+def test_with_its_fork_hooks_a_worker_of_uwsgi_starts_afresh(ask_uwsgi, database, call, result):
+    assert re.fullmatch(result, ask_uwsgi("--master --py-call-uwsgi-fork-hooks", "hold()", call))
+    assert sorted(leases(database)) == [("leader",), ("master",)]
