@@ -6,7 +6,7 @@ const { SQL } = require('./connection/statements');
 const { mayBeTransient } = require('./connection/transient_errors');
 const { outside } = require('./current');
 const { Contended, Refused } = require('./errors');
-const { serve } = require('./lead');
+const { STOP_TIMEOUT, awaitStopped, serve } = require('./lead');
 const { take } = require('./lease/campaign');
 const { WorkPauses, logFailedWork } = require('./lease/failed_work');
 const { Job } = require('./lease/job');
@@ -18,7 +18,6 @@ const { TERM_INTERVAL, fleetInterval, runPause } = require('./timing');
 /** @import { Duration } from './index' */
 /** @import { SessionState } from './lease/session_state' */
 
-const STOP_TIMEOUT = 10_000;
 const MOST_ABANDONED = 3;  // runs of one periodic job that may be stuck at once
 
 /** Timers stand still while the machine sleeps. @param {number} end @param {AbortSignal} signal */
@@ -76,19 +75,13 @@ class Background {
 
   /** @param {Duration} timeout */
   async stop(timeout = STOP_TIMEOUT) {
-    const { lease, session } = this, limit = check.timeout(timeout), ended = new AbortController();
+    const { lease, session } = this, limit = check.timeout(timeout);
     this.#stopping.abort();
     if (lease.resumes) lease.drop();  // that tells a leader's work
-    // A job cannot wait for itself.
-    if (!lease.resumes && scopes().some((scope) => scope.lease === lease)) return;
-    this.#ended.then(() => ended.abort());
-    if (!scopes().some((scope) => scope.lease === lease)) {
-      await pause(limit, ended.signal);
-      if (lease.stallWatch.working && !ended.signal.aborted) {
-        session.logger.warn('stuck', `gives up ${lease}, whose work has not ended within ${limit}`
-          + ' ms of its stop', { subject: lease });
-      }
-    }
+    // Work cannot wait for itself.
+    const isInside = scopes().some((scope) => scope.lease === lease);
+    if (isInside && !lease.resumes) return;
+    if (!isInside) await awaitStopped(lease, this.#ended, limit);
     session.handles.delete(this);
     if (lease.granted) lease.drop();
     await Promise.allSettled([session.leases.get(lease)?.()]);

@@ -343,8 +343,9 @@ export interface Handle {
    */
   readonly isStuck: boolean;
   /**
-   * Releases the key, and waits for the work to end. A leader's `signal` is aborted at once. A
-   * job's run keeps its key during the wait. It does not wait for abandoned runs.
+   * Waits for the work to end, and then releases the key. A leader's `signal` is aborted at once,
+   * its writes are refused, and its lease is no longer renewed. A job's run goes on as the owner.
+   * It does not wait for abandoned runs, nor for the work that calls it.
    * @param timeout Milliseconds for which it waits, 10,000 by default.
    */
   stop(timeout?: Duration): Promise<void>;
@@ -525,9 +526,10 @@ export class Session<Db extends Connection = Connection> {
  * disk full (see docs/reference/errors.md). Once a campaign has been answered, no error of the
  * database ends it, except logins that are refused for ten leases without a break.
  *
- * SIGTERM and SIGINT release the key and abort `owner.signal`. `work` must then return or throw, as
- * it must after a loss. The first signal does not end the process. If the process still runs five
- * seconds later, a warning says so.
+ * SIGTERM and SIGINT abort `owner.signal`. `work` must then return or throw, as it must after a
+ * loss. The key is released when it has, or else after ten seconds. Meanwhile the owner's writes are
+ * refused, and its lease is not renewed. The first signal does not end the process. If the process
+ * still runs five seconds after the release, a warning says so.
  * @param connect Opens a connection. It is called again for renewals and to reconnect.
  * @param namespace The group of keys, 1 to 255 bytes. It need not be created first.
  * @param key The key to own, 1 to 1,024 bytes.

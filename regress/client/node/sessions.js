@@ -288,12 +288,14 @@ test("lead ends with its work's result or error, or with a signal", async () => 
     await owner.check().catch(() => {});
   }), 2n);
   await assert.rejects(lead(connect, 'app', key, () => { throw new Error('mine'); }), /mine/);
+  let wasHeld;
   assert.equal(await lead(connect, 'app', key, { signal: stop.signal }, async (owner) => {
     stop.abort();
-    await until(async () => !await isHeld(key));  // the release does not wait for the work
+    wasHeld = await isHeld(key);
     await owner.check();
   }), undefined);
-  assert.deepEqual([await isHeld(key), process.listenerCount('SIGTERM')], [false, 0]);
+  assert.deepEqual([wasHeld, await isHeld(key), process.listenerCount('SIGTERM')],
+    [true, false, 0]);
 });
 
 test('bad arguments of a session are named', async (t) => {

@@ -59,11 +59,17 @@ def test_on_the_sql_edition(place, database, sql_server):
 
 
 @pytest.mark.parametrize("engine", ["sqlite", "postgresql"])
-@pytest.mark.parametrize("name", ["fleets", "handles"])
+@pytest.mark.parametrize("name", ["fleets", "handles", "stops"])
 def test_work_in_the_background(place, database, name):
     passes(database, {"SQLITE_FILE": place[1]} if place[0] == "sqlite" else
            {**place.server.variables(), "PGDATABASE": conninfo_to_dict(place[1])["dbname"]},
            [name])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("engine", ["sqlite"])
+def test_the_longest_wait_for_a_leaders_work(place, database):
+    passes(database, {"SQLITE_FILE": place[1], "WAITS_LONG": "1"}, ["stops"])
 
 
 @pytest.mark.parametrize("engine", ["postgresql"])
