@@ -45,11 +45,28 @@ function shortText(name, value, most = 255) {
   return given;
 }
 
-/** Calling one would run none of its code. @param {any} work */
-function notGenerator(work) {
-  if (/GeneratorFunction$/.test(work?.[Symbol.toStringTag])) {
+/** Names a result whose code runs only when somebody consumes it. @param {any} result */
+function lazyKind(result) {
+  if (['Generator', 'AsyncGenerator'].includes(result?.[Symbol.toStringTag])) return 'a generator';
+  return typeof result?.subscribe === 'function' && typeof result.pipe === 'function'
+    ? 'an Observable' : null;
+}
+
+/**
+ * Wraps work, so that it throws if it has left its code to run after its block.
+ * @type {(work: any) => any}
+ */
+function eager(work) {
+  if (typeof work !== 'function') return work;
+  if (/GeneratorFunction$/.test(work[Symbol.toStringTag])) {
     throw new TypeError('work must be a plain or async function, not a generator');
   }
+  return async (/** @type {unknown[]} */ ...words) => {
+    const result = await work(...words), kind = lazyKind(result);
+    if (!kind) return result;
+    throw new TypeError(`work has returned ${kind}, which would run without its owner; consume it`
+      + ' in the work, as with Array.fromAsync or lastValueFrom');
+  };
 }
 
 /** @type {(value: any, most?: number) => number} */
@@ -177,11 +194,10 @@ function optionsAndWork([first, second], needsWork = false) {
   if (typeof work !== 'function' && (needsWork || work !== undefined)) {
     throw new TypeError('the last argument must be a function');
   }
-  notGenerator(work);
-  return [given, work];
+  return [given, eager(work)];
 }
 
 module.exports = {
-  SESSION, integer, key, names, notGenerator, options, optionsAndWork, period, shards, shortText,
-  tick, timeout,
+  SESSION, eager, integer, key, names, options, optionsAndWork, period, shards, shortText, tick,
+  timeout,
 };

@@ -43,7 +43,10 @@ export type Tick = number | bigint | Date | string;
  * write a type such as `SessionOptions<Duration>`.
  */
 export type Duration = number | string;
-/** A function that runs as the owner of a key. */
+/**
+ * A function that runs as the owner of a key. If it returns a generator or an Observable, which
+ * would run without that owner, it fails with a `TypeError`.
+ */
 export type Work<Db, T> = (owner: Owner<Db>) => T | PromiseLike<T>;
 
 /** Runs a statement in an open transaction, and returns its rows as objects, or `{ rows }`. */

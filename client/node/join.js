@@ -18,9 +18,9 @@ class Fleet {
   /** @type {<T>(key: Key, work: (shard: any) => T | PromiseLike<T>) => Promise<T>} */
   async admit(key, work) {
     if (typeof work !== 'function') throw new TypeError('admit needs a function');
-    check.notGenerator(work);
+    const checked = check.eager(work);
     const drain = this.#member.balance.drains.get(shardOf(key, this.#member.roster.shards));
-    return drain?.active ? drain.use(work) : work(null);
+    return drain?.active ? drain.use(checked) : checked(null);
   }
 
   /** @param {SignalOptions} [options] */

@@ -106,9 +106,9 @@ class Owner {
   /** @type {Block['run']} */
   async use(work) {
     if (typeof work !== 'function') throw new TypeError('use needs a function');
-    check.notGenerator(work);
+    const checked = check.eager(work);
     this.#lease.limits.guard();
-    return await this.#inBlock(work);
+    return await this.#inBlock(checked);
   }
 
   get assertion() { return this.#ownership.ofApplication.assertion; }
@@ -177,7 +177,7 @@ class Owner {
   /** @param {bigint | number} throughIdx */
   trim(throughIdx) { return this.#log.trim(throughIdx); }
   /** @type {<T>(work: (db: Db) => T | PromiseLike<T>) => Promise<T>} */
-  transaction(work) { return this.#ownership.transaction(work, this.#log); }
+  async transaction(work) { return this.#ownership.transaction(check.eager(work), this.#log); }
 }
 
 module.exports = { Owner, within };

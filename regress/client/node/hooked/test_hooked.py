@@ -54,7 +54,7 @@ def assert_passes(node, program, place_address, **variables):
 @pytest.mark.long(but="postgresql")
 @NOT_ON_SQLITE
 @pytest.mark.parametrize("program", [
-    "bundles", "driver", "faults", "jobs", "mixed", "oddities", "pipelined"])
+    "bundles", "driver", "faults", "jobs", "lazy_results", "mixed", "oddities", "pipelined"])
 def test_program(place, database, node, program):
     Stage(database)
     with Pooler(place.server) as pooler:
