@@ -94,7 +94,7 @@ async function lead(connect, namespace, key, ...rest) {
     await session.close();
   }
 
-  const unlisten = onSignals({ signal, handleSignals }, () => void stop(), { logger: session.logger,
+  const unlisten = onSignals({ signal, handleSignals }, stop, { logger: session.logger,
     stopped: `stopped campaigning for ${new Lease(session, ...names)}`, call: 'lead' });
   try {
     for (let answered = false; !stopping.aborted; answered = true) {
