@@ -99,3 +99,9 @@ def require_function(caller: str, function: object) -> None:
     if (inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function)
             or getattr(function, "__code__", None) in CONTEXT_MANAGERS):
         raise TypeError(f"{caller} cannot take a generator, whose body would run without its owner")
+
+
+def unless_generator[Result](result: Result) -> Result:
+    if inspect.isgenerator(result) or inspect.isasyncgen(result):
+        raise TypeError("the function has returned a generator, which would run without its owner")
+    return result

@@ -13,7 +13,7 @@ from uuid import UUID
 
 from ._arguments import Duration, Key, Tick, key_text, schedule, seconds, short_text, tick_number
 from ._async_owner import AsyncOwner
-from ._current import require_function
+from ._current import require_function, unless_generator
 from ._errors import Contended
 from ._hook.current_block import current_blocks
 from ._lease.campaign import acquire
@@ -141,6 +141,4 @@ def eager(result: Any) -> Any:
     if inspect.iscoroutine(result):
         result.close()
         raise TypeError(WRONG_KIND)
-    if inspect.isgenerator(result) or inspect.isasyncgen(result):
-        raise TypeError("the function has returned a generator, which would run without its owner")
-    return result
+    return unless_generator(result)
