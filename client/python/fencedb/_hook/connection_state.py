@@ -25,7 +25,7 @@ class HookedConnection:
 
     def __init__(self, db: Any, require_owner: bool) -> None:
         self.db, self.require_owner = db, require_owner
-        self.first_user = threading.current_thread()
+        self.first_user: object = threading.current_thread()
         # The open transaction has one entry for each owner that it has asserted.
         self._transactions: dict[Ownership, FencedTransaction] = {}
         # A failed assertion leaves no entry, but its transaction must not seem to commit.

@@ -35,6 +35,7 @@ class Connection(Protocol):
     """What a transaction needs of its HookedConnection."""
 
     wait: Wait | None
+    first_user: object  # This is the thread that the hook first saw on it.
 
     def status(self) -> int: ...
 
