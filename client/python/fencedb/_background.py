@@ -10,7 +10,7 @@ from typing import Any
 from ._async_owner import AsyncOwner
 from ._clock import now
 from ._connection.transient_errors import is_transient
-from ._current import only_within
+from ._current import only_within, unless_generator
 from ._errors import ConnectionLost
 from ._hook.adapter_django import close_old_connections
 from ._lead import Terms
@@ -128,7 +128,7 @@ class Background:
                 if inspect.iscoroutine(result):
                     result.close()
                 raise TypeError(WRONG_WORK)
-            await self.runtime.result(result)
+            unless_generator(await self.runtime.result(result))
         except (SystemExit, asyncio.CancelledError) as error:
             # A task that it awaited may have been cancelled, and not this one.
             if self.runtime.awaits and (isinstance(error, SystemExit) or cancellations()):

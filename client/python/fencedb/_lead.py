@@ -13,6 +13,7 @@ from ._arguments import Duration, Key
 from ._async_owner import AsyncOwner
 from ._clock import now
 from ._connection.transient_errors import has_transient_cause, is_of_database
+from ._current import unless_generator
 from ._errors import Conflict, ConnectionLost, Refused, UnknownOutcome
 from ._hook.current_block import Block
 from ._hook.end_of_block import end_ownership
@@ -144,7 +145,7 @@ class Terms:
     async def call(self, watch: StuckWorkWatch, work: Callable[[], Any]) -> Any:
         """Calls the work, whose clean-up may replace a signal's exception, as psycopg's does."""
         try:
-            return await watch.run(work)
+            return unless_generator(await watch.run(work))
         except Exception as error:
             if not (cause := self.step_down.cause()):
                 raise

@@ -5,7 +5,8 @@ from unittest.mock import Mock
 from uuid import uuid4
 
 import pytest
-from client.python.either import fencedb
+from client.python.either import connector, fencedb
+from program import wait_until
 
 pytestmark = pytest.mark.parametrize("engine", ["sql"])
 
@@ -91,3 +92,15 @@ def test_other_callables_get_the_key(session, caplog):
                      celery_task()[0](key).run):
         assert session.owning("app", "a")(function)() == "a"
     assert not caplog.messages
+
+
+def test_no_work_may_return_a_generator(place, session, caplog):
+    def work(*_):
+        return (n for n in range(3))
+
+    with pytest.raises(TypeError, match="has returned a generator"):
+        fencedb.lead(lambda: connector(place, False)(place[1]), "app", "a", work)
+    for handle in session.leader("app", "a", work), session.every("app", "a", "1d", work):
+        caplog.clear()
+        with handle:
+            wait_until(lambda: "has returned a generator" in caplog.text)
