@@ -85,6 +85,17 @@ public final class Fence implements AutoCloseable {
   }
 
   /**
+   * Sets what {@link Key#acquire} and {@code once} do between taking a key and running the work,
+   * for a framework that must bring the thread's objects up to date. Work that joins its thread's
+   * ownership does not run it. Fence's module for Spring Boot sets it on each bean of this class.
+   *
+   * @param action replaces the earlier one; if it throws, the call fails as if the work had thrown
+   */
+  public void beforeWork(Runnable action) {
+    session.beforeWork = Objects.requireNonNull(action, "action");
+  }
+
+  /**
    * Ends all waits and leaders, gives running work one lease to end, releases every key, and closes
    * the connections. Work that takes longer loses its key. An interrupt does not shorten this. If
    * work itself calls this, as System.exit does through a shutdown hook, it takes the whole lease.

@@ -242,11 +242,19 @@ public final class Key {
 
   <E extends Throwable> boolean run(@Nullable Schedule schedule, Work<E> work) throws E {
     Objects.requireNonNull(work, "work");
+    boolean isHeld = CurrentBlock.held(session, name) != null;
     Optional<Lease> lease = take(schedule);
     if (lease.isEmpty()) {
       return false;
     }
-    CurrentBlock.enter(lease.get(), schedule).run(work);
+    CurrentBlock.enter(lease.get(), schedule)
+        .run(
+            owner -> {
+              if (!isHeld) {
+                session.beforeWork.run();
+              }
+              work.run(owner);
+            });
     return true;
   }
 

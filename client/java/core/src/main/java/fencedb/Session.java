@@ -27,6 +27,7 @@ final class Session {
   final CompletableFuture<Boolean> opened = new CompletableFuture<>();
 
   volatile boolean isClosing;
+  volatile Runnable beforeWork = () -> {};
 
   Session(Fence.Connector connector, Timing timing, String label) {
     this.timing = timing;
