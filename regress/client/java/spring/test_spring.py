@@ -38,13 +38,16 @@ RULES = {
     "progress": ("HookedTransaction", "!control.equals(Control.FETCH)", "false", "lockAtMostFor"),
     "time zone": ("TickExpression", "LocalDate.now(ZoneId.of(zone))", "LocalDate.now()", "todayIs"),
     "held by the caller": ("Skips", "busy.isHeldByCaller() ||", "", "CallerHoldsTheKey"),
-    "read-only copies": ("CallersSession", '!Version.getVersionString().startsWith("6.")', "false",
-                         "ACopyIsNever"),
-    "derived values": ("DerivedValues", "this::runPostLoad", "one -> {}", "AnUnchangedParent"),
-    "children first": ("DerivedValues", "Link::cascades", "link -> false", "FromTheLeaves"),
-    "cascade back": ("DerivedValues", "Link::isInCollection", "link -> false", "FromTheLeaves"),
-    "other parents": ("DerivedValues", "one -> readsAny(one, changed)", "one -> true",
+    "conflict": ("LoadedEntity", "else if (!isRounded)", "else if (false)", "BothHaveChanged"),
+    "version": ("LoadedEntity", "if (isVersion(i))", "if (false)", "KeepsItsOwnCheck"),
+    "rounding": ("LoadedEntity", "States.isStoredAs(before, now)", "false", "SavedNewEntities"),
+    "cache": ("Copies", "session.setCacheMode(CacheMode.IGNORE);", "", "SecondLevelCache"),
+    "filters": ("Copies", "enable(caller.getEnabledFilter(name))", "{}", "KeepsItsFilter"),
+    "derived values": ("CallersSession", "derived.forEach(Runnable::run);", "",
+                       "AnUnchangedParent"),
+    "other parents": ("DerivedValues", "LoadedEntity::hasChanged", "one -> true",
                       "OtherParentsAlone"),
+    "branches meet": ("CallsOnThis", "frame.beans.and(", "frame.beans.or(", "ItsOwnProxy"),
 }
 
 

@@ -23,7 +23,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 
-/** An entity with each kind of part that a refresh replaces or cascades to. */
+/** An entity with each kind of part that can be outdated. */
 @Entity
 class Cart {
   @Id int id;

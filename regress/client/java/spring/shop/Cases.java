@@ -70,6 +70,7 @@ abstract class Cases {
               new TransactionCases(),
               new JobCases(),
               new EntityCases(),
+              new WalletCases(),
               new EscapeCases(),
               new AsyncCases(),
               new ShedLockCases(),

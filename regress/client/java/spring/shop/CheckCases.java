@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import fencedb.Fence;
 import fencedb.spring.Fenced;
 import jakarta.annotation.PostConstruct;
+import java.io.InputStream;
 import java.lang.annotation.Retention;
 import java.lang.annotation.RetentionPolicy;
 import java.util.Map;
@@ -13,9 +14,9 @@ import java.util.concurrent.CompletionStage;
 import java.util.concurrent.Flow;
 import java.util.function.BiConsumer;
 import java.util.stream.Stream;
+import org.springframework.beans.BeanUtils;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.beans.factory.config.BeanPostProcessor;
-import org.springframework.context.annotation.AnnotationConfigApplicationContext;
 import org.springframework.context.annotation.Import;
 import org.springframework.context.annotation.Lazy;
 import org.springframework.core.Ordered;
@@ -144,6 +145,36 @@ final class CheckCases extends Cases {
       for (Long id : names.keySet()) {
         run(Math.max(id, count), "no. " + names.getOrDefault(id, toString()));
       }
+    }
+  }
+
+  @Fails("into a plain method")
+  static class CallsThisWithAnElement extends Base {
+    void call(long[] ids) {
+      run(ids[0], new Object());
+    }
+  }
+
+  @Fails("calls it on this")
+  static class CallsThisWithBranches extends Base {
+    void call(int id) {
+      run(
+          id > 0 ? id + 1 : count++,
+          switch (id) {
+            case 1 -> "one";
+            default -> {
+              count++;
+              yield "";
+            }
+          });
+    }
+  }
+
+  @Fails("calls it on this")
+  static class CallsThisThroughAVariable extends Base {
+    void call() {
+      Base copy = this;
+      copy.run(1, "");
     }
   }
 
@@ -283,10 +314,20 @@ final class CheckCases extends Cases {
           });
       proxy().run(count, this);
       self.run(hashCode(), new int[i][i]);
-      // The check lets this call start, although it escapes the proxy.
-      Base copy = this;
-      if (i < 0) {
-        copy.run(1, this);
+      (i > 0 ? self : this).run(1, this);
+      // The variable is the bean only when the loop begins, and in the handler only at first.
+      Base next = this;
+      for (int turn = 0; turn < 2; turn++, next = self) {
+        if (turn > 0) {
+          next.run(1, this);
+        }
+      }
+      Base caught = this;
+      try {
+        caught = self;
+        throw new IllegalStateException(caught.toString());
+      } catch (IllegalStateException e) {
+        caught.run(1, this);
       }
       Map.of(1L, this).forEach(self::run);
     }
@@ -299,26 +340,11 @@ final class CheckCases extends Cases {
     }
   }
 
-  static class MayCallThis extends Base {
-    @Autowired @Lazy MayCallThis other;
+  static class CallsAnother extends Base {
+    @Autowired @Lazy CallsAnother other;
 
     void withNew(long id) {
-      run(id, new Object());
-    }
-
-    void withElement(long[] ids) {
-      run(ids[0], "");
-    }
-
-    void withBranches(int id) {
-      run(
-          id > 0 ? id + 1 : count++,
-          switch (id) {
-            default -> {
-              withNew(id);
-              yield "";
-            }
-          });
+      other.run(id, new Object());
     }
 
     void healthy(long[] ids) {
@@ -334,34 +360,37 @@ final class CheckCases extends Cases {
   }
 
   @Case
-  void aCallThatMayBeOnThisGetsAWarning() {
-    assertThat(warningsOf(() -> start(pool(), MayCallThis.class).close()))
-        .map(line -> line.replaceAll(".*Base.run may run unfenced.*MayCallThis.(\\w+) .*", "$1"))
-        .containsExactly("withNew", "withElement", "withBranches");
+  void aBeanMayCallAnotherWithAnyArguments() {
+    assertThat(warningsOf(() -> start(pool(), CallsAnother.class).close())).isEmpty();
+  }
+
+  static class WithoutFile {
+    @Fenced(key = "k")
+    void run() {}
   }
 
   @Case
-  void aSpringWithoutAsmGetsAWarning() throws Exception {
-    var withoutAsm =
+  void aClassWithoutAFileGetsAWarning() throws Exception {
+    var withoutFiles =
         new OverridingClassLoader(getClass().getClassLoader()) {
           @Override
           protected boolean isEligibleForOverriding(String name) {
-            return name.startsWith("fencedb.spring.") && !name.equals(Fenced.class.getName());
+            return name.startsWith("shop.");
           }
 
           @Override
-          public Class<?> loadClass(String name) throws ClassNotFoundException {
-            if (name.startsWith("org.springframework.asm.")) {
-              throw new ClassNotFoundException(name);
-            }
-            return super.loadClass(name);
+          public InputStream getResourceAsStream(String name) {
+            return null;
           }
         };
-    Class<?> checks = withoutAsm.loadClass("fencedb.spring.BeanChecks");
-    try (var context = new AnnotationConfigApplicationContext()) {
-      context.registerBean(checks, context);
-      context.refresh();
-      assertThat(warningsOf(() -> context.getBeanFactory().createBean(CallsThis.class)))
+    Object bean = BeanUtils.instantiateClass(withoutFiles.loadClass(WithoutFile.class.getName()));
+    try (var context = start(pool())) {
+      assertThat(
+              warningsOf(
+                  () ->
+                      context
+                          .getBeanFactory()
+                          .initializeBean(bean, WithoutFile.class.getName() + ".ORIGINAL")))
           .anyMatch(line -> line.contains("cannot check"));
     }
   }

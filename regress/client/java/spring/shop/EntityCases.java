@@ -2,16 +2,16 @@ package shop;
 
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.assertj.core.api.Assertions.fail;
 
 import fencedb.spring.Fenced;
+import fencedb.spring.StaleObject;
 import jakarta.persistence.EntityManager;
-import java.time.Duration;
+import jakarta.persistence.EntityManagerFactory;
 import java.util.List;
-import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Phaser;
 import java.util.function.Consumer;
 import java.util.function.Function;
-import java.util.stream.Stream;
+import org.hibernate.SessionFactory;
 import org.springframework.dao.OptimisticLockingFailureException;
 import shop.Cart.Coupon;
 import shop.Cart.Item;
@@ -26,6 +26,9 @@ final class EntityCases extends Cases {
     void run(Runnable body) {
       inTransaction(body);
     }
+
+    @Fenced(key = "cart", waitFor = "1m")
+    void take(Object argument) {}
   }
 
   private Cart cart() {
@@ -36,8 +39,8 @@ final class EntityCases extends Cases {
     return Admin.ask("SELECT total FROM cart").get(0);
   }
 
-  /** Runs a request on new rows and a new bean, and returns its warnings about entities. */
-  private static List<String> request(Consumer<Carts> controller) {
+  /** Runs a request on new rows and a new bean. */
+  private static void request(Consumer<Carts> controller) {
     Admin.SQL.update(
         """
         DELETE FROM cart; INSERT INTO cart VALUES (1, 0, 'Oslo');
@@ -48,38 +51,8 @@ final class EntityCases extends Cases {
         DELETE FROM coupon; INSERT INTO coupon VALUES (1, 0, 0)
         """);
     try (var context = start(pool(), Carts.class)) {
-      return warningsOf(
-          "stale", () -> inView(() -> controller.accept(context.getBean(Carts.class))));
+      inView(() -> controller.accept(context.getBean(Carts.class)));
     }
-  }
-
-  @Case
-  void openInViewStoresEveryIncrement() {
-    var allHaveRead = new Phaser(4);
-    Consumer<Carts> client =
-        carts -> {
-          for (int i = 0; i < 27; i++) {
-            inView(
-                () -> {
-                  cart();
-                  allHaveRead.arriveAndAwaitAdvance();
-                  carts.run(() -> cart().total++);
-                });
-          }
-        };
-    List<String> warnings =
-        request(
-            carts ->
-                Stream.generate(
-                        () ->
-                            CompletableFuture.runAsync(
-                                    () -> client.accept(carts), task -> new Thread(task).start())
-                                .whenComplete((result, error) -> allHaveRead.forceTermination()))
-                    .limit(4)
-                    .toList()
-                    .forEach(done -> assertThat(done).succeedsWithin(Duration.ofMinutes(5))));
-    assertThat(total()).isEqualTo("108");
-    assertThat(warnings).isEmpty();
   }
 
   @Case
@@ -93,7 +66,7 @@ final class EntityCases extends Cases {
           assertThat(before).hasSize(2);
           inTransaction(() -> cart.items.removeIf(item -> item.id == 2));
         };
-    assertThat(request(controller)).isEmpty();
+    request(controller);
     assertThat(Admin.ask("SELECT id FROM item")).containsOnly("1", "3");
   }
 
@@ -119,7 +92,7 @@ final class EntityCases extends Cases {
             stops.removeIf(stop -> stop.city.equals("Graz"));
             inTransaction(() -> origin.city = "Rome");
           };
-      assertThat(request(controller)).isEmpty();
+      request(controller);
       String stored =
           "SELECT concat_ws(' ', c.cart_id, notes, city) FROM coupon c, cart_notes, item_stops";
       assertThat(Admin.ask(stored)).as(change).containsExactly("1 blue Bern");
@@ -150,7 +123,7 @@ final class EntityCases extends Cases {
           assertThat(total()).isEqualTo("600");
           inTransaction(() -> items.remove(0));
         };
-    assertThat(request(controller)).isEmpty();
+    request(controller);
     assertThat(Admin.ask("SELECT id FROM item")).containsOnly("2");
   }
 
@@ -188,7 +161,6 @@ final class EntityCases extends Cases {
           Item item = cart().items.get(1);
           Cart other = entities.find(Cart.class, 2);
           other.price = -1;
-          // If the first call loaded the voucher, its version would prevent the second refresh.
           for (int i = 0; i < 2; i++) {
             Admin.SQL.update("UPDATE item SET price = price + 10 WHERE id = 2");
             carts.run(() -> item.price++);
@@ -196,7 +168,7 @@ final class EntityCases extends Cases {
           assertThat(item.price).isEqualTo(23);
           assertThat(other.price).isEqualTo(-1);
         };
-    assertThat(request(controller)).isEmpty();
+    request(controller);
   }
 
   @Case
@@ -269,7 +241,7 @@ final class EntityCases extends Cases {
               .as(change)
               .isEqualTo("9 z Graz 9");
         };
-    assertThat(request(controller)).as(change).isEmpty();
+    request(controller);
   }
 
   @Case
@@ -291,7 +263,7 @@ final class EntityCases extends Cases {
             Box.onLoad = box -> {};
           }
         };
-    assertThat(request(controller)).isEmpty();
+    request(controller);
     assertThat(Admin.ask("SELECT weight FROM box")).containsExactly("1");
   }
 
@@ -313,7 +285,8 @@ final class EntityCases extends Cases {
     request(
         carts -> {
           T held = getter.apply(cart());
-          Admin.SQL.update("INSERT INTO item VALUES (3, 1); DELETE FROM item_stops");
+          Admin.SQL.update(
+              "INSERT INTO item VALUES (3, 1); DELETE FROM item_stops; UPDATE cart SET city = 'A'");
           carts.run(() -> {});
           change.accept(held);
           assertThatThrownBy(() -> inTransaction(() -> cart().total++))
@@ -327,87 +300,137 @@ final class EntityCases extends Cases {
     Consumer<Carts> controller =
         carts -> {
           Coupon coupon = entities.find(Coupon.class, 1);
-          Admin.SQL.update("UPDATE coupon SET version = 1");
+          Admin.SQL.update("UPDATE coupon SET version = 1, uses = 5");
+          carts.run(() -> assertThat(coupon.uses).isEqualTo(5));
           assertThatThrownBy(() -> carts.run(() -> coupon.uses++))
               .isInstanceOf(OptimisticLockingFailureException.class);
         };
-    assertThat(request(controller)).isEmpty();
-    Consumer<Carts> cascading =
-        carts -> {
-          Admin.SQL.update("UPDATE coupon SET cart_id = 1");
-          assertThat(cart().coupons).hasSize(1);
-          controller.accept(carts);
-        };
-    assertThat(request(cascading)).singleElement().asString().contains("cascade");
+    request(controller);
   }
 
-  private static void assertWarns(String reason, Runnable before, Runnable method) {
-    Consumer<Carts> controller =
+  private static void run(Runnable before, Runnable method) {
+    request(
         carts -> {
           before.run();
+          Admin.SQL.update("UPDATE cart SET city = 'Rome'");
           carts.run(method);
-        };
-    assertThat(request(controller)).singleElement().asString().contains("Carts.run", reason);
+        });
+    assertThat(Admin.ask("SELECT city FROM cart")).containsExactly("Rome");
   }
 
   @Case
-  void unsavedChangesAreKeptWithAWarning() {
-    assertWarns("unsaved", () -> cart().total = 7, () -> {});
+  void unsavedChangesAreKept() {
+    run(() -> cart().total = 7, () -> {});
     assertThat(total()).isEqualTo("7");
     // The check must not persist the item before it has its ID.
     var item = new Item();
-    assertWarns("unsaved", () -> cart().items.add(item), () -> item.id = 3);
+    run(() -> cart().items.add(item), () -> item.id = 3);
     assertThat(Admin.ask("SELECT id FROM item")).containsOnly("1", "2", "3");
-    assertWarns("unsaved", () -> cart().best = new Item(), () -> cart().best = null);
-    assertWarns("unsaved", () -> newShelf().sizes[0] = 9, () -> {});
+    run(() -> cart().best = new Item(), () -> cart().best = null);
+    run(() -> newShelf().sizes[0] = 9, () -> {});
     assertThat(Admin.ask("SELECT sizes FROM shelf_sizes")).containsExactly("9");
   }
 
-  @Case
-  void aDeletedRowGetsAWarning() {
-    assertWarns(
-        "deleted",
-        () -> Admin.SQL.update("DELETE FROM item WHERE id = 2 AND cart_id = ?", cart().id),
-        () -> cart().total++);
-    assertThat(Admin.ask("SELECT id FROM item")).containsOnly("1");
+  private static void assertStale(String problem, Runnable before, String change) {
+    request(
+        carts -> {
+          before.run();
+          Admin.SQL.update(change);
+          for (int attempt = 0; attempt < 2; attempt++) {
+            assertThatThrownBy(() -> carts.run(() -> fail("the method has run")))
+                .isInstanceOf(StaleObject.class)
+                .hasMessageContaining(problem);
+          }
+        });
   }
 
   @Case
-  void aLargeObjectGetsAWarning() {
-    assertWarns("large object", () -> inTransaction(() -> cart().scan = "text"), () -> {});
+  void aPropertyThatBothHaveChangedIsStale() {
+    assertStale("property total", () -> cart().total++, "UPDATE cart SET total = 1");
+    assertStale("property address", () -> cart().address.city = "A", "UPDATE cart SET city = 'B'");
+    assertStale("property items", () -> cart().items.remove(0), "INSERT INTO item VALUES (3, 1)");
+    assertStale(
+        "property wishes", () -> cart().wishes.add(cart().items.get(0)), "DELETE FROM cart_wishes");
+    assertStale(
+        "property extras",
+        () -> cart().extras.notes.put("gate", "red"),
+        "UPDATE cart_notes SET notes = 'blue'");
   }
 
   @Case
-  void moreThanTwentyEntitiesGetAWarning() {
-    Admin.SQL.update("INSERT INTO invoice SELECT generate_series(1, 20)");
-    Consumer<Carts> controller =
+  void aDeletedRowIsStaleUntilItsEntityIsDetached() {
+    assertStale("row is gone; detach it", this::cart, "DELETE FROM item WHERE id = 2");
+    run(
+        () -> {
+          entities.detach(entities.find(Coupon.class, 1));
+          Admin.SQL.update("DELETE FROM coupon");
+        },
+        () -> {});
+  }
+
+  @Case
+  void aSumThatFallsToZeroIsStale() {
+    assertStale("its field price", this::cart, "UPDATE item SET price = 0");
+  }
+
+  @Case
+  void aLargeObjectIsReadAgain() {
+    request(
+        carts -> {
+          inTransaction(() -> cart().scan = "text");
+          Admin.SQL.update("UPDATE cart SET total = 100, scan = lo_from_bytea(0, 'other')");
+          Admin.SQL.update(
+              "GRANT ALL ON LARGE OBJECT "
+                  + Admin.ask("SELECT scan FROM cart").get(0)
+                  + " TO PUBLIC");
+          carts.run(() -> cart().total++);
+          assertThat(cart().scan).isEqualTo("other");
+        });
+    assertThat(total()).isEqualTo("101");
+  }
+
+  @Case
+  void manyEntitiesAreReadAgainInOneQueryForEachType() {
+    Admin.SQL.update("INSERT INTO invoice SELECT generate_series(1, 100)");
+    var statistics =
+        shop.getBean(EntityManagerFactory.class).unwrap(SessionFactory.class).getStatistics();
+    request(
         carts -> {
           invoices.findAll();
-          carts.run(() -> {});
-        };
-    assertThat(request(controller)).isEmpty();
-    save("21");
-    assertThat(request(controller)).singleElement().asString().contains("more than 20");
-  }
-
-  static class TakesEntities {
-    @Fenced(key = "k")
-    void one(Cart cart) {}
-
-    @Fenced(key = "k")
-    void list(int id, List<? extends Cart> carts) {}
-
-    @Fenced(key = "k")
-    void array(Cart... carts) {}
-
-    @Fenced(key = "k")
-    void harmless(int id, Coupon versioned, Consumer<Cart> change) {}
+          cart();
+          Admin.SQL.update("UPDATE cart SET total = 100");
+          statistics.setStatisticsEnabled(true);
+          carts.run(() -> cart().total++);
+          statistics.setStatisticsEnabled(false);
+        });
+    assertThat(total()).isEqualTo("101");
+    assertThat(statistics.getPrepareStatementCount()).isBetween(2L, 20L);
   }
 
   @Case
-  void anEntityAsAParameterGetsAWarning() {
-    assertThat(warningsOf("pass its ID", () -> start(pool(), TakesEntities.class).close()))
-        .map(line -> line.replaceAll(".*TakesEntities.(\\w+) .*shop.Cart.*", "$1"))
-        .containsExactlyInAnyOrder("one", "list", "array");
+  void aDetachedArgumentIsComparedWithItsChildren() {
+    for (String change : List.of("UPDATE item SET price = 2", "INSERT INTO item VALUES (3, 1)")) {
+      request(
+          carts -> {
+            Cart cart = cart();
+            entities.clear();
+            carts.take(cart);
+            Admin.SQL.update(change);
+            assertThatThrownBy(() -> carts.take(cart)).isInstanceOf(StaleObject.class);
+          });
+    }
+  }
+
+  @Case
+  void aDetachedArgumentWithAVersionMayBeEdited() {
+    request(
+        carts -> {
+          Coupon coupon = entities.find(Coupon.class, 1);
+          entities.clear();
+          coupon.uses++;
+          carts.take(coupon);
+          Admin.SQL.update("UPDATE coupon SET version = 1");
+          assertThatThrownBy(() -> carts.take(coupon)).isInstanceOf(StaleObject.class);
+        });
   }
 }

@@ -164,7 +164,6 @@ final class NeighbourCases extends Cases {
             pool(),
             unpooled(),
             Shop.Billing.class,
-            EntityCases.TakesEntities.class,
             EscapeCases.OnSecond.class,
             "fence.data-source=source1",
             "fence.leas=1s"
@@ -185,7 +184,7 @@ final class NeighbourCases extends Cases {
           throw new NoClassDefFoundError("a part of the handler");
         };
     assertThat(withLogHandler(broken, calls))
-        .contains("unknown properties [fence.leas]", "pass its ID", "is not fenced")
+        .contains("unknown properties [fence.leas]", "is not fenced")
         .contains("it last ran less than", "is held", "a part of the handler");
   }
 

@@ -42,7 +42,13 @@ import org.springframework.transaction.event.TransactionalEventListener;
 @EnableAsync
 @EnableScheduling
 @EnableSchedulerLock(defaultLockAtMostFor = "10m")
-@Import({V1__Install.class, Shop.Billing.class, Shop.Mailer.class, JobCases.Jobs.class})
+@Import({
+  V1__Install.class,
+  Shop.Billing.class,
+  Shop.Mailer.class,
+  JobCases.Jobs.class,
+  WalletCases.Wallets.class
+})
 class Shop {
   @Entity(name = "invoice")
   static class Invoice {

@@ -7,7 +7,6 @@ import fencedb.FenceException;
 import fencedb.FenceException.Refused;
 import jakarta.persistence.EntityManager;
 import java.util.List;
-import java.util.stream.Stream;
 import org.jooq.DSLContext;
 import org.jooq.impl.DSL;
 import org.springframework.jdbc.core.JdbcTemplate;
@@ -145,30 +144,6 @@ final class TransactionCases extends Cases {
                           }
                         })),
         this::save);
-  }
-
-  @Case
-  void entitiesFromBeforeTheKeyGetOneWarning() {
-    save("a");
-    try (var context = start(pool(), Shop.Billing.class)) {
-      var bean = context.getBean(Shop.Billing.class);
-      Runnable readFirst =
-          () ->
-              inTransaction(
-                  () -> {
-                    invoices.findAll();
-                    bean.run(() -> {});
-                  });
-      Runnable keyFirst = () -> inTransaction(() -> bean.run(readFirst));
-      var counts =
-          Stream.of(keyFirst, readFirst, readFirst)
-              .map(
-                  call -> {
-                    waitForRelease();
-                    return warningsOf("stale", call).size();
-                  });
-      assertThat(counts).containsExactly(0, 1, 0);
-    }
   }
 
   @Case

@@ -32,6 +32,10 @@ final class V1__Install extends BaseJavaMigration {
           CREATE TABLE shelf_labels (shelf_id int, labels_order int, labels text);
           CREATE TABLE shelf_stops (shelf_id int, stops_order int, city text);
           CREATE TABLE box (id int, shelf_id int, boxes_order int, weight int);
+          CREATE TABLE wallet (
+            id int PRIMARY KEY, balance int, holder text, rate numeric(5, 2), opened timestamptz(3),
+            settings jsonb, parent_id int);
+          CREATE TABLE payment (id serial PRIMARY KEY, wallet_id int, cents int);
           CREATE TABLE coupon (id int, version int, uses int, cart_id int)
           """);
       statement.execute(

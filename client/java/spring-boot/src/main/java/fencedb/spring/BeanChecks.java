@@ -69,7 +69,6 @@ final class BeanChecks
             type, (ReflectionUtils.MethodFilter) FencedMethod::isFenced);
     for (Method method : fenced) {
       var _ = new FencedMethod(method, type, context.getEnvironment());
-      StaleEntities.warnOfParameters(method, type);
     }
     if (!fenced.isEmpty()) {
       checkCalls(type);
@@ -81,7 +80,7 @@ final class BeanChecks
     try {
       SelfCalls.check(type);
     } catch (IOException | IllegalArgumentException | LinkageError e) {
-      // Spring does not promise to keep its copy of ASM, which may also be too old for the class.
+      // A generated class has no file, and neither has any class of a native image.
       Log.warn(
           "cannot check that {0} calls no @Fenced method on this, which would run unfenced:"
               + " {1}",

@@ -37,6 +37,13 @@ final class CallersTransaction {
     Assert.state(enlisted, ELSEWHERE);
   }
 
+  /** A caller that catches a refusal must not commit the changes that were refused. */
+  static void markForRollback() {
+    if (TransactionSynchronizationManager.isActualTransactionActive()) {
+      connections().forEach(ConnectionHolder::setRollbackOnly);
+    }
+  }
+
   /** Returns the connections that Spring has bound to this thread. */
   static List<ConnectionHolder> connections() {
     return TransactionSynchronizationManager.getResourceMap().values().stream()

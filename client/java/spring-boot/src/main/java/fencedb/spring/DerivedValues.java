@@ -1,124 +1,118 @@
 package fencedb.spring;
 
-import static org.hibernate.bytecode.enhance.spi.LazyPropertyInitializer.UNFETCHED_PROPERTY;
-
+import jakarta.persistence.EntityListeners;
+import jakarta.persistence.Id;
+import jakarta.persistence.PostLoad;
+import java.lang.reflect.Field;
+import java.lang.reflect.Modifier;
+import java.util.ArrayDeque;
 import java.util.ArrayList;
-import java.util.Collections;
-import java.util.Comparator;
+import java.util.Deque;
 import java.util.IdentityHashMap;
+import java.util.LinkedHashSet;
 import java.util.List;
+import java.util.Objects;
 import java.util.Set;
-import java.util.function.Predicate;
-import org.hibernate.Hibernate;
-import org.hibernate.engine.spi.CascadingActions;
-import org.hibernate.engine.spi.EntityEntry;
-import org.hibernate.engine.spi.SessionImplementor;
-import org.hibernate.event.spi.EventType;
-import org.hibernate.event.spi.PostLoadEvent;
-import org.hibernate.event.spi.PostLoadEventListener;
-import org.hibernate.type.CollectionType;
-import org.hibernate.type.ComponentType;
-import org.hibernate.type.Type;
+import java.util.stream.Stream;
+import org.hibernate.persister.entity.EntityPersister;
 import org.jspecify.annotations.Nullable;
+import org.springframework.beans.BeanUtils;
+import org.springframework.util.ReflectionUtils;
 
 /**
- * Runs a parent's {@code @PostLoad} again after a refresh of entities that it may have read. A
- * refresh of the parent would do that too, but would also load all that the parent cascades to. The
- * session could then have too many entities for the next method's refresh.
+ * The transient fields that a {@code @PostLoad} callback may have computed from changed rows. They
+ * are taken from a copy, because a callback that runs again may add to its earlier result.
  */
 final class DerivedValues {
-  private record Link(Object target, boolean cascades, boolean isInCollection) {}
+  private DerivedValues() {}
 
-  private final SessionImplementor session;
-  private final IdentityHashMap<Object, List<Link>> links = new IdentityHashMap<>();
-
-  DerivedValues(SessionImplementor session, List<Object> entities) {
-    this.session = session;
-    entities.forEach(entity -> links.put(entity, new ArrayList<>()));
-    for (Object entity : entities) {
-      var persister = entryOf(entity).getPersister();
-      Object[] values = persister.getValues(entity);
-      for (int i = 0; i < values.length; i++) {
-        boolean cascades =
-            persister.getPropertyCascadeStyles()[i].doCascade(CascadingActions.REFRESH);
-        link(entity, persister.getPropertyTypes()[i], values[i], cascades, false);
+  /** Returns the assignments to make, or throws {@link StaleObject}. It changes nothing. */
+  static List<Runnable> plan(States states, List<LoadedEntity> entities, Copies copies) {
+    List<Runnable> assignments = new ArrayList<>();
+    for (LoadedEntity one : affected(states, entities)) {
+      List<Field> fields =
+          hasCallback(one.entity.getClass()) ? transients(one.persister) : List.of();
+      if (!fields.isEmpty()) {
+        try (Copies alone = copies.alone()) {
+          Object copy = one.copyIn(alone);
+          fields.forEach(field -> plan(one, field, read(field, copy), assignments));
+        }
       }
     }
+    return assignments;
   }
 
-  /** Updates the parents that refer to a changed entity, directly or through others. */
-  void update(List<Object> parents, List<Object> changed) {
-    // A parent reaches more than its children do, unless they cascade back to it.
-    Comparator<Object> childrenFirst =
-        Comparator.comparingInt(one -> reached(one, Link::cascades).size())
-            .thenComparingInt(one -> reached(one, Link::isInCollection).size());
-    parents.stream()
-        .filter(one -> readsAny(one, changed))
-        .sorted(childrenFirst)
-        .forEach(this::runPostLoad);
-  }
-
-  private boolean readsAny(Object parent, List<Object> changed) {
-    Set<Object> others = reached(parent, link -> true);
-    others.remove(parent);
-    // Hibernate may have called a refreshed parent's @PostLoad before that of its new child.
-    return changed.stream().anyMatch(others::contains) || !links.keySet().containsAll(others);
-  }
-
-  @SuppressWarnings("ReferenceEquality")
-  private void link(
-      Object entity, Type type, @Nullable Object value, boolean cascades, boolean isInCollection) {
-    if (value == null || value == UNFETCHED_PROPERTY || !Hibernate.isInitialized(value)) {
+  private static void plan(
+      LoadedEntity one, Field field, @Nullable Object value, List<Runnable> assignments) {
+    if (Objects.deepEquals(read(field, one.entity), value)) {
       return;
-    } else if (type instanceof CollectionType plural) {
-      Type ofElements = plural.getElementType(session.getFactory());
-      // Hibernate cannot iterate over an array of primitives.
-      if (ofElements.isAssociationType() || ofElements.isComponentType()) {
-        plural
-            .getElementsIterator(value)
-            .forEachRemaining(one -> link(entity, ofElements, one, cascades, true));
-      }
-    } else if (type instanceof ComponentType embedded) {
-      Object[] parts = embedded.getPropertyValues(value);
-      for (int i = 0; i < embedded.getSubtypes().length; i++) {
-        link(entity, embedded.getSubtypes()[i], parts[i], cascades, isInCollection);
-      }
-    } else if (type.isAssociationType()) {
-      linksOf(entity).add(new Link(Hibernate.unproxy(value), cascades, isInCollection));
     }
+    // If a new instance has this value too, the caller may have set the field, and not a callback.
+    Object blank = BeanUtils.instantiateClass(one.entity.getClass());
+    if (value == null || !isPlain(value) || value.equals(read(field, blank))) {
+      throw one.stale(
+          "@PostLoad may have computed its field "
+              + field.getName()
+              + " from rows that have changed; compute that value after you have taken the key");
+    }
+    assignments.add(() -> ReflectionUtils.setField(field, one.entity, value));
   }
 
-  private List<Link> linksOf(Object entity) {
-    return links.getOrDefault(entity, List.of());
+  private static boolean isPlain(Object value) {
+    return BeanUtils.isSimpleValueType(value.getClass());
   }
 
-  private Set<Object> reached(Object start, Predicate<Link> isFollowed) {
-    Set<Object> found = Collections.newSetFromMap(new IdentityHashMap<>());
-    visit(start, isFollowed, found);
+  private static @Nullable Object read(Field field, Object entity) {
+    ReflectionUtils.makeAccessible(field);
+    return ReflectionUtils.getField(field, entity);
+  }
+
+  /** Returns the changed entities, and those that refer to one, directly or through others. */
+  private static Set<LoadedEntity> affected(States states, List<LoadedEntity> entities) {
+    var referrers = new IdentityHashMap<Object, List<LoadedEntity>>();
+    for (LoadedEntity one : entities) {
+      Object[] values = one.persister.getValues(one.entity);
+      for (int i : Copies.properties(one.persister, values)) {
+        states.forEachEntity(
+            one.persister.getPropertyTypes()[i],
+            values[i],
+            target -> referrers.computeIfAbsent(target, _ -> new ArrayList<>()).add(one));
+      }
+    }
+    Set<LoadedEntity> found = new LinkedHashSet<>();
+    Deque<LoadedEntity> open = new ArrayDeque<>();
+    entities.stream().filter(LoadedEntity::hasChanged).forEach(open::add);
+    while (!open.isEmpty()) {
+      LoadedEntity one = open.remove();
+      if (found.add(one)) {
+        open.addAll(referrers.getOrDefault(one.entity, List.of()));
+      }
+    }
     return found;
   }
 
-  private void visit(Object entity, Predicate<Link> isFollowed, Set<Object> found) {
-    if (found.add(entity)) {
-      linksOf(entity).stream()
-          .filter(isFollowed)
-          .forEach(link -> visit(link.target, isFollowed, found));
+  private static boolean hasCallback(@Nullable Class<?> type) {
+    if (type == null) {
+      return false;
     }
+    EntityListeners listeners = type.getAnnotation(EntityListeners.class);
+    return Stream.of(type.getDeclaredMethods()).anyMatch(m -> m.isAnnotationPresent(PostLoad.class))
+        || (listeners != null && Stream.of(listeners.value()).anyMatch(DerivedValues::hasCallback))
+        || hasCallback(type.getSuperclass());
   }
 
-  private EntityEntry entryOf(Object entity) {
-    return session.getPersistenceContext().getEntry(entity);
-  }
-
-  private void runPostLoad(Object entity) {
-    EntityEntry entry = entryOf(entity);
-    var event = new PostLoadEvent(session.asEventSource());
-    event.setEntity(entity).setId(entry.getId()).setPersister(entry.getPersister());
-    session
-        .getFactory()
-        .getEventEngine()
-        .getListenerRegistry()
-        .getEventListenerGroup(EventType.POST_LOAD)
-        .fireEventOnEachListener(event, PostLoadEventListener::onPostLoad);
+  private static List<Field> transients(EntityPersister persister) {
+    List<String> mapped = List.of(persister.getPropertyNames());
+    List<Field> fields = new ArrayList<>();
+    ReflectionUtils.doWithFields(
+        persister.getMappedClass(),
+        fields::add,
+        field ->
+            !Modifier.isStatic(field.getModifiers())
+                && !mapped.contains(field.getName())
+                && !field.getName().equals(persister.getIdentifierPropertyName())
+                && !field.isAnnotationPresent(Id.class)
+                && !field.getName().startsWith("$$_hibernate"));
+    return fields;
   }
 }

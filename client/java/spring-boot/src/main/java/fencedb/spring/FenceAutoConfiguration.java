@@ -6,6 +6,7 @@ import javax.sql.DataSource;
 import org.springframework.aop.config.AopConfigUtils;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.beans.factory.config.BeanDefinition;
+import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.beans.factory.support.BeanDefinitionRegistry;
 import org.springframework.beans.factory.support.BeanDefinitionRegistryPostProcessor;
@@ -99,6 +100,11 @@ public final class FenceAutoConfiguration {
   @Bean
   static BeanDefinitionRegistryPostProcessor fenceOwnTransaction() {
     return OwnTransaction::register;
+  }
+
+  @Bean
+  static BeanPostProcessor fenceStaleEntities() {
+    return new StaleEntities.Installer();
   }
 
   @Bean

@@ -64,6 +64,7 @@ public final class FenceLockProvider implements LockProvider {
    * @return empty if the lock is held, even by this thread, or was taken too recently, or, with a
    *     warning, during the wait after a failover
    * @throws fencedb.FenceException if the database fails
+   * @throws StaleObject if an entity that the thread has loaded cannot be brought up to date
    * @throws IllegalStateException if the caller's transaction is not on Fence's DataSource
    */
   @Override
@@ -95,6 +96,7 @@ public final class FenceLockProvider implements LockProvider {
     Optional<SimpleLock> lock = entry.map(entered -> new Held(entered, formerLock, held));
     if (lock.isPresent()) {
       try {
+        StaleEntities.update();
         CallersTransaction.enlist();
       } catch (RuntimeException e) {
         lock.get().unlock();

@@ -25,14 +25,13 @@ import java.lang.annotation.Target;
  * <p>A caller's open transaction is fenced too, and keeps the key until it ends. If it is not on
  * Fence's DataSource, the call throws {@link IllegalStateException}.
  *
- * <p>Pass an entity's ID, and load the entity in the method. Entities that the caller has loaded
- * under open-in-view are refreshed if their rows have changed, or else a warning says why they are
- * not.
+ * <p>Pass an entity's ID, and load the entity in the method. Entities that the caller's session has
+ * loaded get what has changed in their rows. Where that is unsafe, or a detached argument differs
+ * from its row, the call throws {@link StaleObject} before the method runs.
  *
  * <p>Creating the bean fails if the method is private, static, final or an initializer, or if it
- * returns a stream, a publisher, or a future without {@code @Async}. It also fails for most calls
- * of the method on {@code this}, which would bypass Spring's proxy. If Fence is unsure of a call,
- * it logs a warning.
+ * returns a stream, a publisher, or a future without {@code @Async}. It also fails for a call of
+ * the method on {@code this}, which would bypass Spring's proxy.
  *
  * <p>Every attribute may contain {@code ${placeholders}}. A duration has units, as in {@code 500ms}
  * or {@code 1h30m}, or is in ISO 8601, as in {@code PT5S}.

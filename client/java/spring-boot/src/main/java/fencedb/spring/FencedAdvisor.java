@@ -26,11 +26,13 @@ final class FencedAdvisor implements PointcutAdvisor, MethodInterceptor, Ordered
   private final ListableBeanFactory beans;
   private final Environment environment;
   private final SingletonSupplier<Fence> fence;
+  private final StaleEntities entities;
   private final Map<Method, FencedMethod> methods = new ConcurrentHashMap<>();
 
   FencedAdvisor(ListableBeanFactory beans, Environment environment) {
     this.beans = beans;
     this.environment = environment;
+    entities = new StaleEntities(beans);
     // Advisors are created before the post-processors that the DataSource needs.
     fence = SingletonSupplier.of(() -> findFence(beans));
   }
@@ -38,7 +40,10 @@ final class FencedAdvisor implements PointcutAdvisor, MethodInterceptor, Ordered
   /** Without a DataSource, an application's own Fence bean would take keys that fence nothing. */
   private static Fence findFence(ListableBeanFactory beans) {
     var _ = beans.getBean(DataSourceHook.class).dataSource();
-    return beans.getBean(Fence.class);
+    Fence fence = beans.getBean(Fence.class);
+    // No post-processor has seen a bean that was registered as an instance.
+    fence.beforeWork(StaleEntities::update);
+    return fence;
   }
 
   @Override
@@ -74,6 +79,6 @@ final class FencedAdvisor implements PointcutAdvisor, MethodInterceptor, Ordered
         .computeIfAbsent(
             AopUtils.getMostSpecificMethod(call.getMethod(), type),
             method -> new FencedMethod(method, type, environment))
-        .invoke(fence.obtain(), call);
+        .invoke(fence.obtain(), entities, call);
   }
 }

@@ -43,10 +43,8 @@ final class FencedMethod {
   private final Optional<Duration> maxStall;
   private final Optional<Duration> maxHold;
   private final boolean skippable;
-  private final StaleEntities staleEntities;
 
   FencedMethod(Method method, Class<?> type, Environment environment) {
-    staleEntities = new StaleEntities(method);
     Fenced fenced = Objects.requireNonNull(AnnotationUtils.findAnnotation(method, Fenced.class));
     try {
       String space = environment.resolveRequiredPlaceholders(fenced.namespace());
@@ -140,15 +138,16 @@ final class FencedMethod {
     return maxHold.map(key::maxHold).orElse(key);
   }
 
-  @Nullable Object invoke(Fence fence, MethodInvocation call) throws Throwable {
+  @Nullable Object invoke(Fence fence, StaleEntities entities, MethodInvocation call)
+      throws Throwable {
     Key key = key(fence, name.apply(call.getArguments()));
     var started = new AtomicBoolean();
     var result = new AtomicReference<@Nullable Object>();
     Work<Throwable> work =
         owner -> {
           started.set(true);
+          entities.checkArguments(call.getArguments());
           CallersTransaction.enlist();
-          staleEntities.refresh(key, owner);
           if (isJob()) {
             OwnTransaction.expect(call, owner);
           }

@@ -1,96 +1,67 @@
 package fencedb.spring;
 
 import fencedb.Fence;
-import fencedb.Key;
-import fencedb.Owner;
-import java.lang.reflect.AnnotatedElement;
-import java.lang.reflect.Method;
-import java.util.List;
-import java.util.Map;
-import java.util.Optional;
-import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
-import org.springframework.core.ResolvableType;
-import org.springframework.core.annotation.AnnotatedElementUtils;
-import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.beans.factory.ListableBeanFactory;
+import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.core.PriorityOrdered;
 import org.springframework.util.ClassUtils;
 
 /**
- * Deals with the entities that a method's caller has loaded before the key. JPA returns those
- * copies again, so the method would overwrite what the previous owner has stored since.
+ * Deals with the entities that a block's caller has loaded before the key. JPA returns those
+ * objects again, so the block would overwrite what the previous owner has stored since. This class
+ * names no type of Hibernate, which the application may lack.
  */
 final class StaleEntities {
   private static final boolean HAS_HIBERNATE =
       Stream.of("org.hibernate.Session", "org.springframework.orm.jpa.EntityManagerHolder")
           .allMatch(name -> ClassUtils.isPresent(name, StaleEntities.class.getClassLoader()));
-  private static final ThreadLocal<String> LAST_OWNERSHIP = new ThreadLocal<>();
 
-  private final Method method;
-  private final Set<String> warned = ConcurrentHashMap.newKeySet();
-
-  StaleEntities(Method method) {
-    this.method = method;
-  }
-
-  /** Refreshes the thread's sessions, or warns once for each reason why it cannot. */
-  void refresh(Key key, Owner owner) {
-    String ownership = key + " " + owner.epoch();
-    boolean enteredAgain = ownership.equals(LAST_OWNERSHIP.get());
-    LAST_OWNERSHIP.set(ownership);
-    if (!HAS_HIBERNATE || enteredAgain) {
-      return;
+  /** Makes every key of a Fence bean update the entities before its work. */
+  static final class Installer implements BeanPostProcessor, PriorityOrdered {
+    @Override
+    public Object postProcessBeforeInitialization(Object bean, String name) {
+      if (bean instanceof Fence fence) {
+        fence.beforeWork(StaleEntities::update);
+      }
+      return bean;
     }
-    for (Object resource :
-        List.copyOf(TransactionSynchronizationManager.getResourceMap().values())) {
-      // These reads need no assertion, which would cost each of them a transaction.
-      Fence.unfenced(() -> CallersSession.refresh(resource))
-          .filter(warned::add)
-          .ifPresent(this::warn);
+
+    @Override
+    public int getOrder() {
+      return HIGHEST_PRECEDENCE;
     }
   }
 
-  private void warn(String obstacle) {
-    Log.warn(
-        "{0} took its key after its caller had loaded entities, which may be stale, so updates can"
-            + " be lost; they were not refreshed because {1}; read after taking the key, or use"
-            + " @Version",
-        ClassUtils.getQualifiedMethodName(method), obstacle);
+  private final ListableBeanFactory beans;
+
+  StaleEntities(ListableBeanFactory beans) {
+    this.beans = beans;
   }
 
-  /** An argument may be detached, or changed by a form, and no refresh corrects either. */
-  static void warnOfParameters(Method method, Class<?> bean) {
-    for (int i = 0; i < method.getParameterCount(); i++) {
-      contents(ResolvableType.forMethodParameter(method, i, bean))
-          .map(ResolvableType::toClass)
-          .filter(type -> AnnotatedElementUtils.isAnnotated(type, "jakarta.persistence.Entity"))
-          .filter(type -> !isVersioned(type))
-          .forEach(
-              type ->
-                  Log.warn(
-                      "{0} takes the entity {1}, so it can write back values from before its key;"
-                          + " pass its ID and load it in the method, or use @Version",
-                      ClassUtils.getQualifiedMethodName(method), type.getName()));
+  /** Brings the entities of the thread's sessions up to date, or throws {@link StaleObject}. */
+  static void update() {
+    if (HAS_HIBERNATE) {
+      read(CallersSession::updateAll);
     }
   }
 
-  private static Stream<ResolvableType> contents(ResolvableType type) {
-    return Stream.concat(
-        Stream.of(type, type.getComponentType()),
-        Stream.of(Iterable.class, Map.class, Optional.class)
-            .flatMap(container -> Stream.of(type.as(container).getGenerics())));
+  /** Throws {@link StaleObject} if a detached entity among the arguments differs from its row. */
+  void checkArguments(@Nullable Object[] arguments) {
+    if (HAS_HIBERNATE) {
+      read(() -> DetachedArguments.check(beans, arguments));
+    }
   }
 
-  private static boolean isVersioned(@Nullable Class<?> type) {
-    return type != null
-        && (hasVersion(type.getDeclaredFields())
-            || hasVersion(type.getDeclaredMethods())
-            || isVersioned(type.getSuperclass()));
-  }
-
-  private static boolean hasVersion(AnnotatedElement[] members) {
-    return Stream.of(members)
-        .anyMatch(one -> AnnotatedElementUtils.isAnnotated(one, "jakarta.persistence.Version"));
+  /** These reads need no assertion, and must not count as a step of a job. */
+  private static void read(Runnable action) {
+    try {
+      Fence.unfenced(action::run);
+    } catch (StaleObject e) {
+      CallersTransaction.markForRollback();
+      CallersSession.markForRollback();
+      throw e;
+    }
   }
 }
