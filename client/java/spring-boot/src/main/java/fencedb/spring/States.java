@@ -65,7 +65,7 @@ final class States {
           ? NOTHING
           : List.of(value.getClass(), states);
     }
-    Object copy = type.deepCopy(value, session.getFactory());
+    Object copy = Objects.requireNonNullElse(type.deepCopy(value, session.getFactory()), value);
     return type instanceof BasicType<?> basic && !type.isEqual(value, copy)
         ? serialized(basic, value)
         : new TypedValue(type, copy);
@@ -190,7 +190,7 @@ final class States {
 
   private static boolean isRounded(Object saved, Object stored) {
     if (saved instanceof BigDecimal one && stored instanceof BigDecimal other) {
-      return one.setScale(other.scale(), RoundingMode.HALF_UP).equals(other);
+      return one.setScale(other.scale(), RoundingMode.HALF_UP).compareTo(other) == 0;
     } else if (saved instanceof Temporal one
         && stored instanceof Temporal other
         && other.isSupported(ChronoField.NANO_OF_SECOND)) {
