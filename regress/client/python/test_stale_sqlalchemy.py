@@ -431,8 +431,7 @@ def test_a_pickle_has_no_noted_value(orm, models, table, own):
     wallet = orm.get(models.Wallet, 1)
     with own():
         wallet.name = "redacted"
-    pickled = pickle.dumps(wallet)
-    assert b"secret" not in pickled and b"fence" not in pickled
+    assert b"secret" not in (pickled := pickle.dumps(wallet)) and b"fence" not in pickled
     with own():
         orm.merge(pickle.loads(pickled)).cents += 1
     assert table.get() == 1
@@ -441,10 +440,10 @@ def test_a_pickle_has_no_noted_value(orm, models, table, own):
 def test_for_a_job_it_is_a_failed_write(orm, models, table, stage, session):
     wallet = orm.get(models.Wallet, 1)
     table.set("cents = 100")
-    with pytest.raises(fencedb.FenceError, match="is not done, because .* StaleObject"):
-        with session.once("app", "a", 1):
-            wallet.cents += 1
-            with stale():
-                orm.commit()
-            orm.rollback()
+    with (pytest.raises(fencedb.FenceError, match="is not done, because .* StaleObject"),
+          session.once("app", "a", 1)):
+        wallet.cents += 1
+        with stale():
+            orm.commit()
+        orm.rollback()
     stage.due("a")

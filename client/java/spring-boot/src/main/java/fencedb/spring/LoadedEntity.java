@@ -221,13 +221,15 @@ final class LoadedEntity {
     var context = session.getPersistenceContext();
     PersistentCollection<?> old = Objects.requireNonNull(wrapperOf(many.value));
     CollectionEntry was = context.removeCollectionEntry(old);
-    context.removeCollectionByKey(new CollectionKey(was.getLoadedPersister(), was.getLoadedKey()));
+    Object key = Objects.requireNonNull(was.getLoadedKey());
+    context.removeCollectionByKey(
+        new CollectionKey(Objects.requireNonNull(was.getLoadedPersister()), key));
     if (many.type.hasHolder()) {
       context.removeCollectionHolder(many.value);
     }
     old.unsetSession(session);
     replaced.watch(nameOf(many.index), () -> states.rows(many.type, many.value));
-    return many.type.getCollection(was.getLoadedKey(), session, entity, false);
+    return many.type.getCollection(key, session, entity, false);
   }
 
   private void copy(Change change) {
@@ -245,8 +247,9 @@ final class LoadedEntity {
 
   private void set(int index, @Nullable Object value, @Nullable Object loaded) {
     persister.setValue(entity, index, value);
-    if (entry.getLoadedState() != null) {
-      entry.getLoadedState()[index] = loaded;
+    @Nullable Object[] state = entry.getLoadedState();
+    if (state != null) {
+      state[index] = loaded;
     }
   }
 
@@ -257,14 +260,14 @@ final class LoadedEntity {
     } else if (wanted == null) {
       return null;
     } else if (type instanceof ComponentType embedded) {
-      Object[] parts = embedded.getPropertyValues(wanted).clone();
+      @Nullable Object[] parts = embedded.getPropertyValues(wanted).clone();
       for (int i = 0; i < embedded.getSubtypes().length; i++) {
         parts[i] = merged(embedded.getSubtypes()[i], States.part(embedded, old, i), parts[i]);
       }
       Object result = embedded.replacePropertyValues(wanted, parts, session);
       var parent = embedded.mappingModelPart().getParentInjectionAttributePropertyAccess();
       if (parent != null) {
-        parent.getSetter().set(result, entity);
+        Objects.requireNonNull(parent.getSetter()).set(result, entity);
       }
       return result;
     } else if (type.isAssociationType() && wanted != old) {
