@@ -254,8 +254,9 @@ def test_a_killed_move_changes_nothing(old, server):
 
 
 @pytest.mark.long
-@each_version
+@pytest.mark.parametrize("old", [None, *RELEASES[1:]], indirect=True)
 def test_open_transactions_end_before_the_move(old, server):
+    """Not from 0.2.0, whose upgrade drops a view that its waiters hold."""
     with old.connect(APP) as owner, old.connect(APP) as superseded, old.connect(APP) as waiter:
         owner.execute("BEGIN;" + append("trimmed", 2, A, 4, "in time"))
         superseded.execute(f"BEGIN; {append('o-1', 7, A, 13, 'late')}; UPDATE job SET v = 9")
