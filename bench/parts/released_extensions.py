@@ -55,6 +55,8 @@ def run(server: Server, _scale: Any, report: Report) -> None:
     # The tests build the release with less optimization, so this build has a folder of its own.
     released = released_build.tree("make", "-s", f"-j{os.cpu_count()}", "BUILD=build/optimized",
                                    "pg", "sqlite") / "build/optimized"
+    if not (released / "bench").exists():  # Both get their calls from the same program.
+        (released / "bench").symlink_to(server.build / "bench")
     rows = []
     for engine, count in ("PostgreSQL", on_postgresql), ("SQLite", on_sqlite):
         before, now = count(released), count(server.build)
