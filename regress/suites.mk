@@ -115,7 +115,7 @@ TEST_TARGETS := $(TEST_PARTS:%=part-%) built all-built lint
 # Huge pages spare the many short processes of the tests most of their page faults.
 $(TEST_TARGETS): export GLIBC_TUNABLES := glibc.malloc.hugetlb=1
 # Warnings are errors only for the compilers that the gate runs on.
-ifeq ($(shell $(CXX) -dumpversion 2>/dev/null | cut -d. -f1),16)
+ifeq ($(firstword $(subst ., ,$(shell $(CXX) -dumpversion 2>/dev/null))),16)
 $(TEST_TARGETS): export FENCE_WERROR := -Werror
 endif
 

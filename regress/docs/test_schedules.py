@@ -78,7 +78,7 @@ class Recipe(NamedTuple):
 def crontab():
     # The date is fixed, because the test may run at midnight.
     variable, entry = block("fence run").splitlines()
-    command = replaced(f"{variable} {entry.split(maxsplit=5)[5]}", "date -I",
+    command = replaced(f"env {variable} {entry.split(maxsplit=5)[5]}", "date -I",
                        "date -I -d 2027-01-31")
     return Recipe({
         "line.sh": replaced(command, "postgresql://db.example.com/app", "postgresql:///fence"),

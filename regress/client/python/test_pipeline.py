@@ -87,13 +87,18 @@ def test_a_refused_statement_is_not_taken_for_prepared(pool, stage, session):
 
 
 @ON_POSTGRESQL
-def test_parameters_that_the_driver_rejects_are_no_failed_write(pool, stage, session):
-    with session.once("app", "a", 1), pool.connection() as db:
+def test_a_write_whose_parameters_the_driver_rejects_has_failed(pool, stage, session):
+    with (pytest.raises(fencedb.FenceError, match="is not done"), session.once("app", "a", 1),
+          pool.connection() as db):
         with pytest.raises(psycopg.ProgrammingError, match="adapt"):
             db.execute("INSERT INTO note VALUES (%s)", [object()])
         with pytest.raises(psycopg.OperationalError, match="number of parameters"):
             db.execute("INSERT INTO note VALUES (%s)" + ", (%s)" * 65_999, list(range(66_000)))
         assert db.execute("SELECT length(%s)", ["x" * 5_000_000]).fetchone() == (5_000_000,)
+    stage.due("a")
+    with session.once("app", "a", 1), pool.connection() as db:
+        with pytest.raises(psycopg.ProgrammingError, match="adapt"):
+            db.execute("SELECT %s", [object()])
     stage.done("a")
 
 

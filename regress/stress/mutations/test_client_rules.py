@@ -95,14 +95,21 @@ RULES = {
     "only with a limit": ("campaign", "session_->max_stall != Duration::max()", "true", "WithoutALimitALoss"),
 }
 
-# The same for `fence run`: a file of client/cli, and a test of test_run.py or test_run_stalls.py.
+# The same for `fence run`: a file of client/cli, and a test of test_run*.py.
 RUN_RULES = {
-    "watchdog kills": ("process_group", "kill(-group, SIGKILL);", "", "kill_9"),
+    "watchdog kills": ("process_group", "kill_all(); _exit(0);", "_exit(0);", "kill_9"),
     "watchdog has a deadline": ("process_group", "group != 0 && now() >= deadline", "false", "stopped_alone"),
-    "group is awaited": ("process_group", "status_ && waitid(", "status_ || !waitid(", "leaves_behind"),
+    "group is awaited": ("process_group", "status_ && waitid(", "status_ || !waitid(", "key_is_kept"),
+    "session is awaited": ("process_group", "processes().empty()", "true", "under_timeout and term and alone"),
+    "all groups end": ("process_group", "groups.insert(one.group);", "", "under_timeout and kill and alone"),
+    "watchdog has a session": ("process_group", "setsid(); // Otherwise", "setpgid(0, 0); //",
+                               "under_timeout and kill and nested"),
+    "rest gets time": ("run", "group->status() == 0 ? lease : grace", "Duration(0)", "finished_job_is_whole"),
+    "rest fails the job": ("run", "status == 0 ? static_cast<int>(Exit::failed) : status", "status",
+                           "helper_that_does_not_end"),
     "terminal on first use": ("process_group", "number == SIGTTIN || number == SIGTTOU", "false", "terminal and cat"),
     "kill before the expiry": ("run", "owner.remaining() - lease / 10", "owner.remaining() + lease", "stopped_alone"),
-    "term comes first": ("run", "group->signal(SIGTERM);", "", "takeover_ends"),
+    "term comes first": ("run", "group->signal_all(SIGTERM);", "", "takeover_ends"),
     "file is progress": ("run", "file && file->has_changed()", "false", "change_of_the_file"),
     "same file is none": ("progress_file", "version) != version", "version).has_value()", "change_of_the_file"),
     "missing file is none": ("progress_file", "return false;", "return true;", "change_of_the_file"),
@@ -132,8 +139,8 @@ def test_broken_rule_of_run_is_noticed(rule, tmp_path):
 
     def status_with(program):
         return run("env", f"FENCE_COMMAND={program}", sys.executable, "-m", "pytest", "-c", "regress/pytest.ini",
-                   f"--basetemp={tmp_path}/inner", "regress/client/test_run.py", "regress/client/test_run_stalls.py",
-                   "-k", f"{test} and sqlite")[0]
+                   f"--basetemp={tmp_path}/inner", *TOP.glob("regress/client/test_run*.py"), "-k",
+                   f"{test} and sqlite")[0]
     assert (status_with(TOP / BUILD / "client/fence"), status_with(tmp_path / "mutant")) == (0, 1)
     (tmp_path / "mutant").unlink()
 

@@ -103,18 +103,20 @@ final class LeaseCases extends Handler {
     until(() -> sql("SELECT count(*) FROM fence.fence_candidates").equals("0"));
   }
 
-  void testAnInterruptEndsAWaitButNotAMarkOrRelease() throws Exception {
+  void testAnInterruptEndsAWaitButNotARelease() throws Exception {
     threads
         .submit(
             () -> {
-              same(true, key.once(1, owner -> Thread.currentThread().interrupt()));
+              fails(
+                  FenceException.class,
+                  "stays due",
+                  () -> key.once(1, owner -> Thread.currentThread().interrupt()));
               var error =
                   fails(FenceException.class, "interrupted", () -> key.acquire(owner -> {}));
               same(true, error.getCause() instanceof InterruptedException && Thread.interrupted());
             })
         .get();
-    same(false, key.once(1, owner -> {}));
-    key.waitFor(HOUR).acquire(owner -> same(2L, owner.epoch()));
+    same(true, key.once(1, owner -> same(2L, owner.epoch())));
   }
 
   void testAJobDoesNotWaitForItsCaller() {
