@@ -1,6 +1,7 @@
 """Loading a row in Django or SQLAlchemy outside a block, with the hook vs without."""
 # The modules of bench/ have no annotations and are not on the path that mypy searches.
 # mypy: disable-error-code=import
+import sys
 from contextlib import ExitStack
 
 from figure import highest
@@ -22,16 +23,13 @@ LOADS = {"narrow": ("Narrow", ROWS, 4), "wide": ("Wide", ROWS, 3), "single": ("W
 
 
 def run(server: Server, scale: Scale, report: Report) -> None:
-    if not (python := server.build / "python/bin/python3").exists():
-        report.say("Loading objects needs `scripts/deps python`.")
-        return
     rows = []
     with Stage(server) as stage:
         stage.sql(TABLE)
         for framework, title in FRAMEWORKS.items():
             with ExitStack() as started:
                 programs = {mode: started.enter_context(trips.started(
-                    "env", f"PYTHONPATH={server.build}/python-package", python,
+                    "env", f"PYTHONPATH={server.build}/python-package", sys.executable,
                     TOP / "bench/objects/loader.py", framework, mode, trips.url_of(stage.dsn)))
                     for mode in ("plain", "hooked")}
                 for name, load in LOADS.items():

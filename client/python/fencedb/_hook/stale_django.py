@@ -232,8 +232,10 @@ def watch_loads(sender: Any, **_: Any) -> None:
             own := method.__func__, "_fence_notes"):
         return
 
-    def from_db(cls: Any, /, db: Any, field_names: Any, values: Any, **options: Any) -> Any:
-        instance = own(cls, db, field_names, values, **options)
+    # Passing on **options would cost a third of what this adds to a row. Django 5.2 has no mode.
+    def from_db(cls: Any, db: Any, field_names: Any, values: Any, *, fetch_mode: Any = None) -> Any:
+        instance = (own(cls, db, field_names, values) if fetch_mode is None
+                    else own(cls, db, field_names, values, fetch_mode=fetch_mode))
         if db in hooked:
             instance._state._noted = Notes((db, field_names, values,
                                             scopes.get() and current_owners()))
