@@ -69,7 +69,7 @@ def not_done(job: JobSteps) -> FenceError:
                " leave the work, or call finish if the job is done all the same")
     elif found is Verdict.DUE_WITHOUT_COMMITTED_WRITE:
         why = (f"{caught_failure(job.steps())}, and the hook has seen no write of the job commit;"
-               " commit its writes before the work returns, or call finish if the job needs none")
+               " make a write succeed and commit, or call finish if the job needs none")
     else:
         why = ("a transaction of the job is still open or was rolled back, perhaps after an ignored"
                " error, or the server has crashed since; commit the job's last transaction, or call"
