@@ -18,6 +18,7 @@ from program import LONGEST, wait_until
 pytestmark = pytest.mark.long
 
 CHECKPOINTS = "checkpoints", "checkpoint_blobs", "checkpoint_writes"
+EXPIRE_JOB = "UPDATE pgboss.job SET started_on = started_on - expire_seconds * interval '1 s'"
 SPEND_50 = "INSERT INTO purchase(customer, cents) VALUES (7, 50)"
 # With FENCE=off, a case proves that the one with Fence can fail.
 off = functools.partial(pytest.param, "off", marks=pytest.mark.long("mutants"))
@@ -136,7 +137,7 @@ def test_pg_boss(db, run, fence, cents):
     first = freeze_after_its_read(db, lambda: run("pg_boss/worker.js"))
     db.execute(SPEND_50)
     # Instead of waiting 15 minutes for pg-boss to find that the job has timed out.
-    db.execute("UPDATE pgboss.job SET started_on = started_on - expire_in WHERE name = 'invoices'")
+    db.execute(EXPIRE_JOB)
     second = run("pg_boss/worker.js")
     end_the_lease(db)
     second.wait_until_it_says("billed 150")
@@ -167,11 +168,11 @@ def test_pg_boss_outlives_a_job_that_fails_in_an_outage(page_server, db, run):
     page_server.stop()
     worker.thaw()
     try:
-        worker.wait_until_it_says("Manager.fail")  # pg-boss could not record the failure
+        worker.wait_until_it_says("failed:")  # Nor can pg-boss record that failure.
     finally:
         page_server.start()
-    page_server.sql("UPDATE pgboss.job SET started_on = started_on - expire_in;"
-                    "SELECT fence.fence_depose(namespace, key) FROM fence.fence_leases")
+    page_server.sql(EXPIRE_JOB)
+    page_server.sql("SELECT fence.fence_depose(namespace, key) FROM fence.fence_leases")
 
     worker.wait_until_it_says("billed 100")
 

@@ -1,6 +1,6 @@
 'use strict';
 // Creates the tables and the queue, and sends one job.
-const PgBoss = require('pg-boss');
+const { PgBoss } = require('pg-boss');
 
 async function main() {
   const boss = await new PgBoss({}).start();

@@ -2,7 +2,7 @@
 // A pg-boss worker whose timed-out delivery cannot overwrite the invoice of the next one.
 const { Session, followOwner } = require('fencedb');
 const { Client, Pool } = require('pg');
-const PgBoss = require('pg-boss');
+const { PgBoss } = require('pg-boss');
 
 const pool = new Pool().on('error', console.error);
 if (process.env.FENCE !== 'off') followOwner(pool);
@@ -27,8 +27,6 @@ async function handle([job]) {
   }
 }
 
-// pg-boss does not await its record of a failure, so an outage would end the process.
-process.on('unhandledRejection', console.error);
-
-const boss = new PgBoss({ maintenanceIntervalSeconds: 1 }).on('error', console.error);
+const boss = new PgBoss({ superviseIntervalSeconds: 1, monitorIntervalSeconds: 1 })
+  .on('error', console.error);
 boss.start().then(() => boss.work('invoices', { pollingIntervalSeconds: 0.5 }, handle));
