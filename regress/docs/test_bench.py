@@ -180,7 +180,8 @@ def test_a_run_of_the_job_counts_the_round_trips_of_each_client(tmp_path, client
     figures = json.loads((tmp_path / "latest.json").read_text())
     assert figures[f"job.{client}.autocommit.lock.trips"] == 10 + 4 + 2  # reads, writes, lock and unlock
     # JDBC asserts in round trips of its own, which shows that the relay would see them.
-    assert (figures[f"job.{client}.autocommit.added_trips"] <= 0) == (client != "jdbc")
+    # On a busy machine, a renewal adds a seventh of a trip to each of these seven statements.
+    assert (figures[f"job.{client}.autocommit.added_trips"] < 0.5) == (client != "jdbc")
     if client != "jdbc":
         assert {key for _, key, _ in TARGETS if key.startswith("job.")} <= set(figures)
 

@@ -4,7 +4,6 @@ import contextlib
 import os
 import pty
 import re
-import select
 import signal
 import sqlite3
 import subprocess
@@ -14,6 +13,7 @@ import variant
 from docs.demo_stage import LONGEST, PYTHON, Stage, go_to_prompt
 from fenced_file import connect
 from manual import WRITERS
+from program import wait_until
 
 pytestmark = pytest.mark.long
 
@@ -147,12 +147,9 @@ def test_a_frozen_writer_does_not_outlive_a_demo_that_was_killed(stage):
     demo = stage.start_stepping()
     go_to_prompt(demo, 3)
     (frozen,) = [pid for pid, state in stage.processes().items() if state == "T"]
-    end_of_frozen = os.pidfd_open(frozen)
 
     demo.kill()
     demo.communicate(timeout=LONGEST)
 
-    ended, _, _ = select.select([end_of_frozen], [], [], LONGEST)
-    os.close(end_of_frozen)
-    assert ended
+    wait_until(lambda: frozen not in stage.processes())
     assert stage.processes() == {}

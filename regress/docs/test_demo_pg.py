@@ -2,7 +2,6 @@
 what it leaves behind."""
 import os
 import re
-import select
 import signal
 import subprocess
 
@@ -11,6 +10,7 @@ import variant
 from docs import demo_stage
 from docs.demo_stage import LONGEST, PYTHON, go_to_prompt
 from pgserver import Server
+from program import wait_until
 
 pytestmark = pytest.mark.long
 
@@ -133,13 +133,10 @@ def test_a_frozen_writer_does_not_outlive_a_demo_that_was_killed(stage):
     demo = stage.start_stepping()
     go_to_prompt(demo, 3)
     (frozen,) = [pid for pid, state in stage.processes().items() if state == "T"]
-    end_of_frozen = os.pidfd_open(frozen)
 
     demo.kill()
     demo.communicate(timeout=LONGEST)
 
-    ended, _, _ = select.select([end_of_frozen], [], [], LONGEST)
-    os.close(end_of_frozen)
-    assert ended
+    wait_until(lambda: frozen not in stage.processes())
     assert stage.processes() == {}
     stage.server.sql(f"DROP DATABASE fence_demo_{demo.pid} WITH (FORCE)")

@@ -32,8 +32,8 @@ def role_at(point, role):
     return "postgres" if point == "asserted" else role
 
 
-def end_of(point):
-    return "connection lost" if point == "written" else "ZF001 stale_epoch"
+def end_of(point, evicted="reconnecting:"):
+    return evicted if point == "written" else "ZF001 stale_epoch"
 
 
 @pytest.fixture(name="stage")
@@ -261,7 +261,7 @@ def test_an_actor_that_was_replaced_changes_no_balance(stage, point):
     first = replace_actor(stage, point)
 
     assert first.process.wait(30) == (1 if point == "written" else 3)
-    assert end_of(point) in first.said()
+    assert end_of(point, "connection lost") in first.said()
     assert stage.ask(IN_FLIGHT) == [(50,)]  # nobody owns cyd yet
     start_actor(stage, "cyd", "dan")
     wait_until(lambda: stage.ask(IN_FLIGHT) == [(0,)])

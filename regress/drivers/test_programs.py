@@ -108,8 +108,8 @@ def migration(driver):
         return [*jdbc("edition/Migrate.java"), variant.built("fence.sql")]
     if driver == "node-postgres":
         return node("../edition/migrate.js")
-    modules = {"psycopg3": ["psycopg"], "sqlalchemy": ["alembic", "psycopg2"]}.get(driver, [driver])
-    return [*python(*modules, program="edition/migrate.py"), modules[0]]
+    module = {"psycopg3": "psycopg", "sqlalchemy": "alembic"}.get(driver, driver)
+    return [*python(module, program="edition/migrate.py"), module]
 
 
 @pytest.mark.long(but="psycopg3")
