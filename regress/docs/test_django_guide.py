@@ -12,7 +12,7 @@ from docs.sweeping import check_sweep
 from program import wait_until
 from sql_edition import APP, INSTALLER, SqlServer
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.also_oldest]
 
 GRANTS = f"""SELECT fence.fence_grant_writer('{APP}');
              GRANT ALL ON ALL TABLES IN SCHEMA public TO {APP}"""

@@ -13,7 +13,7 @@ from docs.recipes import PAGE, RECIPES, behind_router, finish
 from docs.sweeping import check_sweep
 from program import wait_until
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.also_oldest]
 
 DJANGO = RECIPES / "django_runs"
 

@@ -291,6 +291,7 @@ def test_gorm(db, run, built, fence, cents):
 
 
 @both_ways
+@pytest.mark.also_oldest
 def test_sqlalchemy_and_alembic(db, run, fence, cents):
     finish(run("sqlalchemy_alembic/alembic.ini", "upgrade", "1"))
     with db.transaction():

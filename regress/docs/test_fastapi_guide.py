@@ -10,7 +10,7 @@ from program import wait_until
 from sql_edition import INSTALLER
 from templates import copy_database, new_database
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.also_oldest]
 
 WARNING = "ended in another context"
 INVOICE = "CREATE TABLE invoice(order_id int PRIMARY KEY, cents int)"

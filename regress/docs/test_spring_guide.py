@@ -64,8 +64,8 @@ def follow_prose(main, tests):
          r"\g<0>" + "".join(f"import {one};" for one in IMPORTS["OrdersTest"]))
 
 
-def follow_guide(shop):
-    pins = (variant.TOP / "regress/pins/java/boot4.xml").read_text()
+def follow_guide(shop, boot):
+    pins = (variant.TOP / f"regress/pins/java/{boot}.xml").read_text()
     edit(shop / "pom.xml", r"@(\S+)@", lambda name: re.search(f"<{name[1]}>(.*)<", pins)[1])
     edit(shop / "pom.xml", "(?=</dependencies>)", *blocks("spring", "xml"))
     main = shop / "src/main/java"
@@ -88,6 +88,10 @@ def follow_guide(shop):
     follow_prose(main, shop / "src/test/java/shop")
     # The printed schedule and tick remain the defaults.
     edit(main / "shop/Billing.java", r'(cron|tick) = "(.*?)"', r'\1 = "${\1:\2}"')
+    if boot == "boot3":  # The guide names neither a starter nor this import.
+        edit(shop / "pom.xml", r"org.springframework.boot(</groupId>\s*<artifactId>)\S*-flyway",
+             r"org.flywaydb\1flyway-core")
+        edit(main / "shop/Relay.java", "boot.health.contributor", "boot.actuate.health")
 
 
 def url_of(server, database):
@@ -103,8 +107,8 @@ def server_with_tcp():
         yield server
 
 
-@pytest.fixture(name="shop", scope="module")
-def built_application(provider):
+@pytest.fixture(name="shop", scope="module", params=["boot4", "boot3"])
+def built_application(provider, request):
     """Its folder. Fence's sources are in ../fence. The user's own ~/.m2 gets nothing."""
     repository = installed("maven")
     with tempfile.TemporaryDirectory() as outside, variant.locked("maven"):
@@ -112,7 +116,7 @@ def built_application(provider):
         shutil.copytree(CLIENT, fence / "client/java", ignore=shutil.ignore_patterns("target"))
         for name in "fence.sql", "LICENSE":
             shutil.copy(variant.TOP / name, fence)
-        follow_guide(shutil.copytree(PROJECTS / "spring", shop))
+        follow_guide(shutil.copytree(PROJECTS / "spring", shop), request.param)
         shutil.rmtree(repository / "fencedb", ignore_errors=True)
         install, test_in_parallel = blocks("spring", "sh")
         login = {"PGHOST": LOOPBACK, "PGPORT": str(provider.port),

@@ -302,6 +302,7 @@ final class EntityCases extends Cases {
           Coupon coupon = entities.find(Coupon.class, 1);
           Admin.SQL.update("UPDATE coupon SET version = 1, uses = 5");
           carts.run(() -> assertThat(coupon.uses).isEqualTo(5));
+          assertThat(coupon.version).isZero();
           assertThatThrownBy(() -> carts.run(() -> coupon.uses++))
               .isInstanceOf(OptimisticLockingFailureException.class);
         };
