@@ -76,6 +76,7 @@ copy_network_settings() {
   [ -z "${NODE_EXTRA_CA_CERTS:-}" ] ||
     network+=("NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt")
   [ -z "${PIP_CERT:-}" ] || network+=("PIP_CERT=/etc/ssl/certs/ca-certificates.crt")
+  [ -z "${SSL_CERT_FILE:-}" ] || network+=("SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt")
 }
 
 build_root() {

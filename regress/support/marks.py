@@ -42,6 +42,9 @@ ONLY_DEBIANS_SERVER = (
 # Another server would add nothing to these: the long rounds, and the cases that use only SQLite.
 ON_ONE_SERVER = ("conformance/differential/*[[-]long[]-]", "conformance/*[[-]sqlite]",
                  "conformance/shard/*_in_utf_16_", "pg/diagnose/*::test_sqlite_")
+# These run Django's tests in parallel, which Django 5.2 cannot do under Python's forkserver.
+NOT_ON_OLDEST = ("docs/*::test_the_unit_tests_pass_on_sqlite", "docs/*_databases_are_dropped[[]2",
+                 "docs/*::test_djangos_own_suite_passes", "docs/*::test_parallel_tests_need")
 # These parts read only the files that name their marks. Collecting all would take each worker
 # 12 s, and the other builds lack some of what the other files import.
 WORDS = {"quick": r"\bquick\b", "mutants": "mutants", "pg19": "pg19", "oldest": "also_oldest",
@@ -71,7 +74,7 @@ def builds_of(item: pytest.Item) -> tuple[set[str], set[str]]:
     without_asserts = mark("sql_edition") or mark("plain_build") or name.startswith("portable/")
     servers = {"pg18"} if without_asserts else {"pg18", "asserts"}
     repeats = servers if is_repeated_on_other_servers(name) else set()
-    if mark("also_oldest"):
+    if mark("also_oldest") and not is_in(name, NOT_ON_OLDEST):
         return {"main"}, {"oldest"}
     return ({"main", *servers}, set()) if mark("every_build") else ({"main"}, repeats)
 
