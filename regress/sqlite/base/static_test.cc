@@ -11,7 +11,7 @@ namespace {
 // A library that was built with a sanitizer is linked by that compiler, with its run time.
 #ifdef __has_feature
 #if __has_feature(address_sanitizer)
-#define FENCE_TEST_LINK "clang -fsanitize=address,undefined"
+#define FENCE_TEST_LINK "clang-22 -fsanitize=address,undefined"
 #endif
 #endif
 #ifdef FENCE_TEST_LINK
