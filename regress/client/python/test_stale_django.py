@@ -112,6 +112,13 @@ def test_every_way_of_getting_an_object_is_noted(objects, table, own):
             add(wallet)
 
 
+def test_from_db_of_a_model_may_take_arguments_of_its_own(objects, table):
+    model = django_models().Custom
+    values = [1] * len(model._meta.concrete_fields)
+    for options in {"origin": "cache"}, {"origin": "cache", "fetch_mode": object()}:
+        assert model.from_db("default", None, values, **options).id == 1
+
+
 def test_json_that_was_changed_in_place_is_saved(objects, table, own):
     wallet = objects.get(id=1)
     wallet.data["before"] = 1

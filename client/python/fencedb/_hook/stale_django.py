@@ -232,10 +232,15 @@ def watch_loads(sender: Any, **_: Any) -> None:
             own := method.__func__, "_fence_notes"):
         return
 
-    # Passing on **options would cost a third of what this adds to a row. Django 5.2 has no mode.
-    def from_db(cls: Any, db: Any, field_names: Any, values: Any, *, fetch_mode: Any = None) -> Any:
-        instance = (own(cls, db, field_names, values) if fetch_mode is None
-                    else own(cls, db, field_names, values, fetch_mode=fetch_mode))
+    def from_db(cls: Any, /, db: Any, field_names: Any, values: Any, *, fetch_mode: Any = None,
+                **options: Any) -> Any:
+        # Django 6.1 makes this call for every row, and passing on a dict would slow it down.
+        if fetch_mode is not None and not options:
+            instance = own(cls, db, field_names, values, fetch_mode=fetch_mode)
+        else:
+            if fetch_mode is not None:
+                options["fetch_mode"] = fetch_mode
+            instance = own(cls, db, field_names, values, **options)
         if db in hooked:
             instance._state._noted = Notes((db, field_names, values,
                                             scopes.get() and current_owners()))
