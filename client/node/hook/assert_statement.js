@@ -109,10 +109,21 @@ class HookedCall {
     await this.#before(isOwned);
     this.onSend();
     if (query.isOver && this.#kind !== 'rollback') return { changedRows: false };
-    return this.#connection.readingTags(() => query.send((thrown) => {
+    return this.#send(() => query.send((thrown) => {
       this.#hasStreamFailed = Boolean(thrown?.severity);
       return this.#explainAtOnce(thrown);
     }));
+  }
+
+  /**
+   * A wrapper of `query`, such as a tracer, can send a statement of its own just before a COMMIT.
+   * If that statement fails, the server answers the COMMIT with ROLLBACK, which pg calls a success.
+   * @param {() => Promise<unknown>} send
+   */
+  async #send(send) {
+    const sent = await this.#connection.readingTags(send);
+    if (this.#sendsCommit && sent.hasRolledBack) throw new FenceError(IGNORED);
+    return sent;
   }
 
   get #canPipeline() {
@@ -259,7 +270,7 @@ class HookedCall {
     for (const one of this.#transactions) one.afterSuccess(changedRows);
     if (this.#isAutocommit && !this.#sendsCommit) {
       await this.#beforeCommit();
-      if (connection.status !== 'I') await connection.send(SQL.commit);
+      if (connection.status !== 'I') await this.#send(() => connection.send(SQL.commit));
     }
     if (this.#sendsCommit) for (const one of this.#ending) one.afterCommit();
     for (const one of this.#transactions) {

@@ -119,17 +119,21 @@ class HookedConnection {
   }
 
   /**
-   * Calls `send`, and also tells whether its statements have changed rows. The command tags are
-   * read from the connection, because the result of a cursor or a pg.Query does not pass the hook.
+   * Calls `send`, and also tells whether its statements have changed rows, and whether the last one
+   * has rolled back. The command tags are read from the connection, because the result of a cursor
+   * or a pg.Query does not pass the hook.
    * @template T @param {() => Promise<T>} send
    */
   async readingTags(send) {
     const { connection } = this.client;
-    let changedRows = false;
-    const hear = (/** @type {any} */ { text }) => { changedRows ||= CHANGED_ROWS.test(text); };
+    let changedRows = false, hasRolledBack = false;
+    const hear = (/** @type {any} */ { text }) => {
+      changedRows ||= CHANGED_ROWS.test(text);
+      hasRolledBack = text === 'ROLLBACK';
+    };
     connection.on('commandComplete', hear);
     const result = await send().finally(() => connection.off('commandComplete', hear));
-    return { result, changedRows };
+    return { result, changedRows, hasRolledBack };
   }
 
   /**

@@ -44,6 +44,30 @@ test("a cursor's callback has the owner of its read, or else of the cursor", asy
   assert.equal(await new Promise((resolve) => late.read(2, () => resolve(currentOwner()))), owner);
 });
 
+test("a write fails if a wrapper's statement before its COMMIT has failed", async (t) => {
+  let before = 'SELECT 1 / 0';
+  class Tracing extends pg.Client {
+    query(config, ...rest) {
+      if ((config.text ?? config) === 'COMMIT') super.query(before, () => {});
+      return super.query(config, ...rest);
+    }
+  }
+  const client = followOwner(new Tracing());
+  t.after(() => client.end());
+  await client.connect();
+  const inTransaction = async (text) => {
+    for (const statement of ['BEGIN', text, 'COMMIT']) await client.query(statement);
+  };
+  await own(t, async () => {
+    await assert.rejects(client.query(insert(1)), /rolled back/);
+    await assert.rejects(inTransaction(insert(2)), /rolled back/);
+    before = 'SELECT 1';
+    await client.query(insert(3));
+    await inTransaction(insert(4));
+  });
+  await stored(3, 4);
+});
+
 test('a COMMIT after the block fails if a refusal has aborted the transaction', async (t) => {
   const pool = hookedPool(t);
   for (const commits of [true, false]) {
