@@ -135,7 +135,8 @@ export interface ConnectionOptions {
    * The most connections to PostgreSQL, at least 3. One renews, one is kept for calls such as
    * `acquire`, and calls and transactions share the rest in order of arrival. A transaction waits
    * for a connection while its key is owned. Nested transactions, and a fleet's two, may exceed the
-   * limit. By default, calls use one connection, and transactions have no limit. SQLite ignores it.
+   * limit. By default, calls that overlap make the session open up to 9, unless `connect` takes them
+   * from a pool, and transactions have no limit. SQLite ignores it.
    */
   maxConnections?: number;
 }

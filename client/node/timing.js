@@ -11,6 +11,7 @@ const fleetInterval = (lease) => Math.min(lease / 10, 1000);
 
 module.exports = {
   RENEWAL_BATCH: 2000,  // keys in one statement, so that its deadline need not grow with them
+  FURTHER_CONNECTIONS: 7,  // the most that calls make a session open, by default
   RELEASE_DEADLINE: 2000,
   RELEASE_PAUSE: 200,
   TERM_INTERVAL: 250,
@@ -24,6 +25,8 @@ module.exports = {
   GROWTH_PAUSE: 5000,
   LONGEST_JOB_PAUSE,
   callDeadline,
+  /** @type {Timer} It outlasts the next call's deadline, so that a series of breaks prolongs it. */
+  growthPauseAfterBreak: (lease) => 2 * callDeadline(lease),
   /** @type {Timer} Deferred triggers can make a commit slow. */
   commitDeadline: (lease) => Math.max(callDeadline(lease), lease),
   renewalInterval: (/** @type {number} */ lease) => lease / 3,

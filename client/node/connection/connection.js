@@ -210,6 +210,7 @@ class Connection {
     if (!engine) return Promise.reject(new ConnectionLost('the connection broke'));
     const result = engine.run(sql, values, limits);
     return this.sqlite ? result : result.catch(async (error) => {
+      if (error instanceof ConnectionLost && sql !== SQL.ping) this.dialer.unansweredAt = now();
       // pg has only the translated severity, so only another answer shows that it was not FATAL.
       const doubtful = error.severity && error.severity !== 'ERROR' && this.#engine === engine;
       if (doubtful) await engine.run(EMPTY, [], limits);

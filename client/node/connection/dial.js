@@ -12,6 +12,8 @@ class Dialer {
   host = '';
   /** When an open connection last broke. */
   brokeAt = -Infinity;
+  /** When a statement last lost its connection. The server may still be running it. */
+  unansweredAt = -Infinity;
   /** As PostgreSQL names it, because a pooler may log in as another role. */
   role = '';
   #refusalLimit;

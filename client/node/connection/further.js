@@ -1,6 +1,6 @@
 'use strict';
-// A session's connections beside the one for calls and the one for renewals. Transactions use them.
-// Under maxConnections, calls do too, and both wait for them in order of arrival.
+// A session's connections beside the one for calls and the one for renewals. Calls and transactions
+// share them, and wait for them in order of arrival.
 const { now } = require('../clock');
 const { GROWTH_PAUSE, IDLE_LIMIT } = require('../timing');
 const { Dialer } = require('./dial');
@@ -11,7 +11,7 @@ const { Dialer } = require('./dial');
 const KEPT = 2;  // so many stay open however long they are idle
 
 class Further {
-  #newConnection;
+  #newConnection; #hasBroken;
   /** @type {Set<Connection>} */
   #all = new Set();
   /** Those in use or being opened that count towards the limit. @type {Set<Connection>} */
@@ -22,13 +22,20 @@ class Further {
   #waiting = new Map();
   /** How many are being opened in the background, and from when that is allowed. */
   #growing = 0; #growsAt = 0;
+  /** Calls open no further connection while so many are in use. With 0, they use none. */
+  mostForCalls;
   /** @type {NodeJS.Timeout | undefined} */
   #timer;
 
-  /** @param {() => Connection} newConnection @param {number} most */
-  constructor(newConnection, most) {
+  /**
+   * @param {() => Connection} newConnection @param {number} most
+   * @param {() => boolean} hasBroken whether a statement has lately lost its connection
+   */
+  constructor(newConnection, most, hasBroken) {
     this.#newConnection = newConnection;
+    this.#hasBroken = hasBroken;
     this.most = most;
+    this.mostForCalls = this.limited ? most : 0;
   }
 
   get limited() { return this.most < Infinity; }
@@ -60,7 +67,8 @@ class Further {
   withdraw(admit) { this.#waiting.delete(admit); }
 
   #serve() {
-    const mayGrow = now() >= this.#growsAt;
+    // Without its synchronous standby, the server keeps the backend of each call that has hung.
+    const mayGrow = now() >= this.#growsAt && !this.#hasBroken();
     let calls = 0;
     for (const [admit, use] of this.#waiting) {
       if (this.full) return;
@@ -69,7 +77,7 @@ class Further {
         this.#counted.add(connection);
         this.#waiting.delete(admit);
         admit(connection);
-      } else if (mayGrow && ++calls > this.#growing) {
+      } else if (mayGrow && this.#counted.size < this.mostForCalls && ++calls > this.#growing) {
         this.#grow();
       }
     }

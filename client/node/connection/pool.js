@@ -2,7 +2,8 @@
 // A session's connections: one for short calls, one for renewals, and further ones.
 const { now } = require('../clock');
 const { ConnectionLost, Unconfirmed } = require('../errors');
-const { PING_AFTER, PING_DEADLINE } = require('../timing');
+const { FURTHER_CONNECTIONS, PING_AFTER, PING_DEADLINE, callDeadline, growthPauseAfterBreak } =
+  require('../timing');
 const { Connection } = require('./connection');
 const { Further } = require('./further');
 const { Queue } = require('./queue');
@@ -26,14 +27,16 @@ class Pool {
   #sharing = false;
 
   /**
-   * @param {() => unknown} connect @param {number} deadline
+   * @param {() => unknown} connect @param {number} lease in milliseconds
    * @param {import('../logger').SessionLogger} logger @param {import('./dial').Dialer} dialer
    */
-  constructor(connect, deadline, logger, dialer, maxConnections = Infinity) {
-    this.newConnection = (limit = deadline) => new Connection(connect, limit, logger, dialer);
+  constructor(connect, lease, logger, dialer, maxConnections = Infinity) {
+    this.newConnection = (limit = callDeadline(lease)) =>
+      new Connection(connect, limit, logger, dialer);
     this.calls = this.newConnection();
     this.#renewals = this.newConnection();
-    this.further = new Further(this.newConnection, maxConnections - 2);
+    this.further = new Further(this.newConnection, maxConnections - 2,
+      () => now() < dialer.unansweredAt + growthPauseAfterBreak(lease));
   }
 
   /** On SQLite, a second connection would only wait for the first one's lock. */
@@ -57,6 +60,8 @@ class Pool {
     const { calls } = this, renewals = this.#renewals;
     if (!calls.db || !proven) await calls.queue.run(() => calls.prepare());
     if (calls.sqlite || this.#sharing || renewals.db) return;
+    // The application's pool may need its clients for others.
+    if (!alone && calls.db && !calls.db.release) this.further.mostForCalls ||= FURTHER_CONNECTIONS;
     // Single owners that each took one client of a full pool would wait for each other.
     const pooled = alone && Boolean(calls.db?.release);
     await renewals.queue.run(() => renewals.prepare(pooled ? { deadline: 1000 } : {}))
@@ -87,7 +92,7 @@ class Pool {
 
   /** Lends a connection for a short call. @type {Use} */
   use(send, { series, kept } = {}) {
-    if (!this.further.limited || this.calls.sqlite) return this.#useKept(send);
+    if (!this.further.mostForCalls || this.calls.sqlite) return this.#useKept(send);
     const queue = series && this.#series.get(series) || new Queue();
     if (series) this.#series.set(series, queue);
     // In an outage, one attempt to connect is enough.

@@ -2,25 +2,26 @@
 // Runs calls in order, by default one at a time.
 
 class Queue {
-  #free;
+  #turns; #taken = 0;
   /** @type {Set<(value?: unknown) => void>} */
   #waiting = new Set();
 
-  constructor(turns = 1) { this.#free = turns; }
+  /** @param {() => number} turns how many calls may run at once */
+  constructor(turns = () => 1) { this.#turns = turns; }
 
   /** A call would not have to wait. */
-  get idle() { return this.#free > 0; }
+  get idle() { return this.#taken < this.#turns(); }
 
   /** Takes the next turn, which the caller must end with `leave`. */
   enter() {
     if (!this.idle) return new Promise((resolve) => { this.#waiting.add(resolve); });
-    this.#free -= 1;
+    this.#taken += 1;
   }
 
   /** Like `enter`, but calls `admit`, perhaps at once. @param {() => void} admit */
   ask(admit) {
     if (!this.idle) return void this.#waiting.add(admit);
-    this.#free -= 1;
+    this.#taken += 1;
     admit();
   }
 
@@ -30,7 +31,7 @@ class Queue {
   leave() {
     const [next] = this.#waiting;
     if (this.#waiting.delete(next)) next();
-    else this.#free += 1;
+    else this.#taken -= 1;
   }
 
   /** @type {<T>(work: () => T | Promise<T>) => Promise<T>} */

@@ -6,7 +6,7 @@ const { ConnectionWaits } = require('../lease/connection_waits');
 const CONNECTIONS = 2;
 
 class ConnectionLimit {
-  turns = new Queue(CONNECTIONS);
+  turns = new Queue(() => CONNECTIONS);
 
   /** @param {import('./roster').Roster} roster @param {AbortSignal} leaving */
   constructor(roster, leaving) {

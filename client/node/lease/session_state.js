@@ -48,12 +48,12 @@ class SessionState {
     this.logger = new SessionLogger(label, logger);
     this.dialer = new Dialer(refusalLimit(lease));
     this.outage = new Outage(this.logger, this.dialer);
-    this.pool = new Pool(connect, this.deadline, this.logger, this.dialer, maxConnections);
+    this.pool = new Pool(connect, lease, this.logger, this.dialer, maxConnections);
     this.calls = this.pool.calls;
-    const { limited, most } = this.pool.further;
-    this.waiters = new Waiters(limited ? Math.max(Math.floor(most / 2), 1) : 1);
+    const { further } = this.pool;
+    this.waiters = new Waiters(() => Math.max(Math.floor(further.mostForCalls / 2), 1));
     this.connectionWaits = new ConnectionWaits(
-      () => `maxConnections is ${maxConnections}, which leaves ${most} for transactions`);
+      () => `maxConnections is ${maxConnections}, which leaves ${further.most} for transactions`);
     this.renewal = new Renewal(this);
     this.releases = new ReleaseQueue(this);
     setMaxListeners(0, this.closing);

@@ -41,8 +41,9 @@ class Session[Connection]:
             without that warning.
         max_connections: The most connections to PostgreSQL, at least 3. One renews, one is kept
             for calls, and calls and transactions share the rest in order of arrival. Nested
-            transactions, and the two of a fleet, may exceed it. With None, calls use one
-            connection, and transactions have no limit. It has no effect on SQLite.
+            transactions, and the two of a fleet, may exceed it. With None, calls that overlap make
+            the session open up to 9, unless `connect` takes them from a pool, and transactions
+            have no limit. It has no effect on SQLite.
     """
 
     @overload

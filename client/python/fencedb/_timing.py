@@ -1,6 +1,7 @@
 """The timers of docs/internals/client-protocol.md, in seconds. Every client has the same ones."""
 
 RENEWAL_BATCH = 2000  # keys in one statement
+FURTHER_CONNECTIONS = 7  # the most that calls make a session open, by default
 RELEASE_DEADLINE = 2.0
 RELEASE_PAUSE = 0.2
 TERM_INTERVAL = 0.25
@@ -56,6 +57,11 @@ def next_reminder(previous: float) -> float:
 def call_deadline(lease: float) -> float:
     """With the defaults, this is just above the server's own limit, commit_wait."""
     return min(max(lease * 0.4, 5), 30)
+
+
+def growth_pause_after_break(lease: float) -> float:
+    """It outlasts the next call's deadline, so that a series of breaks prolongs it."""
+    return 2 * call_deadline(lease)
 
 
 def commit_deadline(lease: float) -> float:

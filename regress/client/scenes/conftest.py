@@ -7,6 +7,7 @@ import pytest
 import release
 import variant
 from client.scenes.failover_stage import FailoverStage
+from client.scenes.proxy_stage import LOGIN, QUIET, logins
 from client.scenes.scene_stage import Stage
 from pgserver import Server
 from router import Router
@@ -27,6 +28,20 @@ def place_or_stored_file(engine, installed, make_place, tmp_path):
 @pytest.fixture(name="stage")
 def stage_on_shared_server(client, place, database, start):
     return Stage(client, place, database, start)
+
+
+@pytest.fixture(name="behind_proxy")
+def actor_behind_a_proxy(stage, monkeypatch):
+    def start(keys=1, max_connections=None, lease=QUIET, **options):
+        """Returns an actor that holds the keys from k0 on, and its proxy."""
+        if max_connections:
+            monkeypatch.setenv("MAX_CONNECTIONS", str(max_connections))
+        port, proxy = stage.proxy()
+        logins(proxy)
+        a = stage.actor(lease=lease, port=port, application_name=LOGIN, late=not keys, **options)
+        assert not keys or a.ask(f"hold k {keys}") == "ok"
+        return a, proxy
+    return start
 
 
 @pytest.fixture(name="own")

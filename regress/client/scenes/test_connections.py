@@ -5,42 +5,13 @@ import time
 import pytest
 from client.scenes import cast
 from client.scenes.fleet_stage import NEVER, held_by
+from client.scenes.proxy_stage import LOGIN, SECONDS, deadlines_since, held, logins
 from client.scenes.scene_stage import holds_for, plays
 from program import wait_until
-from timing_vectors import FIXED
 
 OTHERS = {"cpp", *cast.GO}
 WITH_A_POOL = plays("postgresql", "sql", without=OTHERS)
 WITH_A_LIMIT_ON_WAITS = plays("postgresql", "sql", without=OTHERS, also={"java"})
-SECONDS = {name: ms / 1000 for name, ms in FIXED.items()}
-QUIET = 600000  # a lease with no renewal during a scene, and with deadlines of 30 s
-LOGIN = "in-every-login"
-
-
-@pytest.fixture(name="behind_proxy")
-def actor_behind_a_proxy(stage, monkeypatch):
-    def start(keys=1, max_connections=None, lease=QUIET, **options):
-        """Returns an actor that holds the keys from k0 on, and its proxy."""
-        if max_connections:
-            monkeypatch.setenv("MAX_CONNECTIONS", str(max_connections))
-        port, proxy = stage.proxy()
-        logins(proxy)
-        a = stage.actor(lease=lease, port=port, application_name=LOGIN, late=not keys, **options)
-        assert not keys or a.ask(f"hold k {keys}") == "ok"
-        return a, proxy
-    return start
-
-
-def logins(proxy):
-    return proxy(f"count {LOGIN}")
-
-
-def held(proxy, text, actor, order):
-    """Returns the order once the proxy holds its request with that text."""
-    proxy(f"hold {text}")
-    sent = actor.send(order)
-    wait_until(lambda: proxy("unspent") == 0)
-    return sent
 
 
 def burst(actor, count):
@@ -56,19 +27,15 @@ def was_won_and_given_up(stage, key):
     return won and not stage.line(key)
 
 
-def deadlines_since(began):
-    """How many releases a busy machine may have made late. Each costs a login and a repeat."""
-    return (time.monotonic() - began) // SECONDS["release_deadline"]
-
-
 @pytest.mark.long(but="python")
 @WITH_A_LIMIT_ON_WAITS
 def test_a_wait_ends_although_its_poll_hangs(stage, behind_proxy):
-    a, proxy = behind_proxy()
+    a, proxy = behind_proxy(max_connections=3)
+    held(proxy, "on-the-other", a, "acquire on-the-other 0")
     assert held(proxy, "late-win", a, "acquire late-win 2000").answer() == "connection_lost"
     others = [a.send(order) for order in ("acquire late-win 100", "acquire j 100", "once i 1 100")]
     assert [order.answer() for order in others] == ["connection_lost"] * 3
-    assert logins(proxy) <= 2, "each new connection would leave a backend behind"
+    assert logins(proxy) <= 3, "each new connection would leave a backend behind"
     keys = ["late-win"]
     if stage.client != "java":  # which has no call that opens a session of its own
         keys.append("own-win")
@@ -186,22 +153,9 @@ def test_calls_and_transactions_share_max_connections(behind_proxy):
     assert [second.go(), third.answer(), poll.reply()] == ["ok", "1", None]
 
 
-@WITH_A_POOL
-def test_without_max_connections_only_transactions_open_further_ones(behind_proxy):
-    a, proxy = behind_proxy(keys=3)
-    calls = [held(proxy, "slow-poll", a, "acquire slow-poll 0"),
-             *(a.send(f"acquire j{n} -") for n in range(8))]
-    burst(a, 3)
-    holds_for(0.3, lambda: not any(call.reply() for call in calls))
-    proxy("free")
-
-    assert all(call.answer().isdigit() for call in calls)
-    assert logins(proxy) == 2 + 3
-
-
 @plays("postgresql", "sql", without=OTHERS | cast.WITHOUT_CANCEL)
 def test_nothing_overtakes_a_cancelled_call(stage, behind_proxy):
-    a, proxy = behind_proxy(max_connections=5)
+    a, proxy = behind_proxy()
     proxy("count late-win")
     acquire = held(proxy, "late-win", a, "acquire late-win -")
     a.ask(f"cancel {acquire.id}")
@@ -225,28 +179,6 @@ def test_overlapping_releases_are_sent_once(stage, behind_proxy):
     wait_until(lambda: stage.leases() == 0)
     most = 6 + 6 * deadlines_since(began)
     holds_for(0.5, lambda: 6 <= proxy("count fence_release") <= most)
-
-
-@WITH_A_POOL
-def test_a_further_connection_that_is_slow_or_refused_delays_no_call(behind_proxy):
-    def overlap():
-        """Calls that find the kept connection busy."""
-        calls = [a.send(f"append k{n} x") for n in range(3)]
-        assert all(call.answer().isdigit() for call in calls)
-        return True
-
-    a, proxy = behind_proxy(keys=3, max_connections=3)
-    proxy("delay 100")
-    began = time.monotonic()
-    proxy("refuse 28P01 password authentication failed")
-    wait_until(lambda: overlap() and proxy("refused"))
-    proxy(f"hold {LOGIN}")
-    proxy("admit")
-
-    wait_until(lambda: overlap() and proxy("unspent") == 0)
-    assert time.monotonic() - began >= SECONDS["growth_pause"]
-    assert overlap() and logins(proxy) == 3
-    assert "cannot use the database" not in a.said()
 
 
 @WITH_A_POOL

@@ -11,7 +11,8 @@ from .._clock import now
 from .._errors import ConnectionLost, Locked
 from .._logger import LONG_WAIT, warn
 from .._runtime import Detached, GiveUp, Runtime, never
-from .._timing import GROWTH_PAUSE, IDLE_LIMIT, PING_AFTER, PING_DEADLINE, call_deadline
+from .._timing import (FURTHER_CONNECTIONS, GROWTH_PAUSE, IDLE_LIMIT, PING_AFTER, PING_DEADLINE,
+                       call_deadline, growth_pause_after_break)
 from .connect_calls import ConnectCalls
 from .connection import Connection, first
 from .dial import Dialer
@@ -34,6 +35,11 @@ async def twice[Result](call: Callable[[], Awaitable[Result]]) -> Result:
         if not is_transient(error):
             raise
     return await call()
+
+
+def is_pooled(connection: Connection) -> bool:
+    """Whether it is from the application's pool, whose other users may be waiting for it."""
+    return bool(getattr(connection.db, "_pool", None))
 
 
 class Pool:
@@ -59,7 +65,8 @@ class Pool:
         self.sqlite = self.closed = False
         self.place = ""
         self.answered_at = 0.0
-        self.broke_at = self.grow_at = -math.inf
+        self.broke_at = self.grow_at = self.grow_for_calls_at = -math.inf
+        self.pause_after_break = growth_pause_after_break(lease)
         self.growing: Detached | None = None
         self.interrupted: set[Connection] = set()  # whose calls have ended before their statements
         self.told = False  # of a long wait, since the line was last empty
@@ -77,6 +84,8 @@ class Pool:
                                                               asked_at):
                 self.sqlite = True
                 self.renewing = self.create()  # the thread that renews opens it
+            elif not (self.sqlite or self.single or is_pooled(self.renewing)):
+                self.slots.most_shared = self.slots.most_shared or FURTHER_CONNECTIONS
             await self.give(await self.take(0, give_up))
         except BaseException:
             await self.renewing.close()
@@ -168,11 +177,17 @@ class Pool:
     def may_grow(self) -> bool:
         in_outage = self.dialer.pause and now() < self.dialer.next_at + GROWTH_PAUSE
         return (self.slots.has_room() and (not self.growing or self.growing.ended)
-                and now() >= self.grow_at and not (in_outage or self.closed))
+                and self.needs_growth() and not in_outage)
+
+    def needs_growth(self) -> bool:
+        # Without its synchronous standby, the server keeps the backend of each call that has hung.
+        for_calls = now() >= self.grow_for_calls_at
+        return (now() >= self.grow_at and not self.closed
+                and any(for_calls or not one.takes_main for one in self.slots.line[:]))
 
     async def grow(self) -> None:
         """Opens further connections while there is a line. Nobody depends on any of them."""
-        while self.slots.line and now() >= self.grow_at and not self.closed and (
+        while self.needs_growth() and (
                 connection := self.slots.claim_closed(Request(), self.slots.shared)):
             try:
                 if not connection.db:  # or a transaction has opened it just before the claim
@@ -221,6 +236,8 @@ class Pool:
             connection.idle_since = now()
             if connection.is_broken():
                 self.broke_at = now()
+                if not connection.lent:
+                    self.grow_for_calls_at = now() + self.pause_after_break
             else:
                 self.answered_at = now()
                 if self.slots.most_shared and not self.sqlite and connection.in_transaction():
@@ -239,8 +256,7 @@ class Pool:
             return not self.closed and connection is getattr(self.local, "connection", None)
         if connection not in self.slots.all():  # it has been replaced
             return False
-        # The other users of the application's pool may be waiting for it.
-        return not (getattr(connection.db, "_pool", None) and connection in self.slots.spare
+        return not (is_pooled(connection) and connection in self.slots.spare
                     and self.slots.has_too_many_idle())
 
     async def close_idle(self, connections: list[Connection], since: float = math.inf) -> None:

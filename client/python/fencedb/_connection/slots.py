@@ -26,9 +26,10 @@ class Request:
 class Slots:
     def __init__(self, runtime: Runtime, max_connections: int | None) -> None:
         self.runtime = runtime
+        self.limited = bool(max_connections)
         self.most_shared = max_connections - 2 if max_connections else 0
         self.main: Connection = PostgresConnection(runtime)  # kept for calls
-        self.shared: list[Connection] = []  # by calls and transactions, under max_connections
+        self.shared: list[Connection] = []  # by calls and transactions
         self.spare: list[Connection] = []  # for transactions that no limit holds back
         self.users: dict[Connection, Request] = {}
         self.line: list[Request] = []
@@ -66,7 +67,7 @@ class Slots:
         if not request.takes_main:
             # A transaction inside another must not wait, or two of them would wait for ever.
             outer = [one for one in enclosing.get() if one.connection]
-            request.may_exceed |= bool(outer) or not self.most_shared
+            request.may_exceed |= bool(outer) or not self.limited
             enclosing.set((*outer, request))
         if not request.may_exceed:
             self.line.insert(0 if self.is_used_by_caller() else len(self.line), request)
@@ -81,7 +82,8 @@ class Slots:
             return self.claim_at_once(request)
         if request is self.first_call() and self.claim(request, [self.main]):
             return self.main
-        if request in self.line[:1] and not self.claim_open(request, self.shared):
+        among = self.shared + self.spare if self.most_shared and not self.limited else self.shared
+        if request in self.line[:1] and not self.claim_open(request, among):
             # With no connection to wait for, a transaction must learn why none can be opened.
             if not (request.takes_main or any(one.db or one.busy for one in self.shared)):
                 self.claim_closed(request, self.shared)

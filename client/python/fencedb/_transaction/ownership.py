@@ -75,7 +75,7 @@ class Ownership(Candidate):
     def may_cancel(self) -> bool:
         """Whether a cut also cancels the statement on PostgreSQL, which would not notice it."""
         pool = self.session.pool
-        return not pool.sqlite and bool(self.turns or pool.slots.most_shared or self.is_limited())
+        return not pool.sqlite and bool(self.turns or pool.slots.limited or self.is_limited())
 
     def is_limited(self) -> bool:
         """Whether the application has asked that work which hangs be ended."""
