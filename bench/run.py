@@ -24,7 +24,7 @@ from work import PAYLOAD_BYTES  # noqa: E402
 # Each has run(server, scale, report).
 BULK = ("bulk_sql", "bulk_extension", "bulk_sqlite", "bulk_mixed")
 OTHERS = ("reads", "traces", "claims", "protect", "acquire", "quorum", "sql_edition", *BULK, "layout", "growth",
-          "scaling", "buffers", "clients", "trips", "cycles", "idle", "fleets", "recovery", "shortcuts", "pinned", "feed",
+          "scaling", "buffers", "clients", "trips", "idle", "fleets", "recovery", "shortcuts", "pinned", "feed",
           "doctor")
 PARTS = {name: importlib.import_module(f"parts.{name}") for name in targets.PARTS + OTHERS}
 

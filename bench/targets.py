@@ -1,18 +1,23 @@
 """The costs that users would notice, and whether the medians meet their targets. A miss fails nothing."""
 import operator
 
+from cycle_programs import CLIENTS
 from figure import Figure
 
 HOLDS = {"<=": operator.le, "<": operator.lt, ">=": operator.ge, "=": operator.eq}
 
 # The parts that measure them.
 PARTS = ("job", "objects", "append", "batch", "locks", "campaigns", "rush", "sqlite", "released",
-         "released_extensions")
+         "released_extensions", "cycles")
 TARGETS = [
     ("a job on psycopg 3 or pg: round trips added to a statement", "job.added_trips", "<= 0"),
     ("… in transactions, time vs an advisory lock, with 1 ms of delay: extension",
      "job.transactions.extension.ms_ratio", "<= 1.2"),
     ("… SQL edition", "job.transactions.sql.ms_ratio", "<= 1.3"),
+    *((f"{title}: cycles of 8 callers vs one, with 20 ms of delay", f"cycles.{client}.eight_ratio", ">= 6")
+      for client, title in CLIENTS.items()),
+    *((f"{title}: cycles of 64 callers with 500 ms of work vs advisory locks", f"cycles.{client}.work_ratio", ">= 2")
+      for client, title in CLIENTS.items()),
     ("loading a row in Django or SQLAlchemy outside a block, CPU vs no hook", "objects.ratio", "<= 1.25"),
     ("PostgreSQL: fenced_append, CPU vs an INSERT", "pg.append.cpu_ratio", "<= 1.15"),
     ("… a batch of 100", "pg.batch100.cpu_ratio", "<= 0.8"),

@@ -1,35 +1,73 @@
 'use strict';
-// Node's callers for the part `cycles`:  callers.js URL MAX_CONNECTIONS
+// Node's callers, as bench/cycle_programs.py describes them:  callers.js URL
+const assert = require('node:assert/strict');
+const { performance } = require('node:perf_hooks');
 const { createInterface } = require('node:readline');
-const { Session } = require('fencedb');
-const { connect } = require('../trips/connect');
+const { setTimeout: sleep } = require('node:timers/promises');
+const { Session, followOwner } = require('fencedb');
+const { Pool } = require('pg');
+const { address, connect } = require('../trips/connect');
 
-const INSERT = 'INSERT INTO trip VALUES (1)', maxConnections = Number(process.argv[3]);
-const session = new Session(connect, { label: 'cycler', ...maxConnections && { maxConnections } });
-const connections = new Map();
+const NAMESPACE = 'cycles', INSERT = 'INSERT INTO written VALUES ($1)';
+const session = new Session(connect, { label: 'cycler' });
+const plain = new Pool(address), hooked = followOwner(new Pool(address));
 
-async function fenced(key, writes) {
-  const owner = await session.acquire('trips', key);
-  if (writes) await owner.transaction((db) => db.query(INSERT));
-  await owner.release();
+const hold = (workMs) => async (owner) => {
+  if (workMs) await sleep(workMs);
+  assert.equal(owner.loss, null);
+};
+
+const cycles = {
+  async lock(key, workMs) {
+    const db = await plain.connect();
+    await db.query('SELECT pg_advisory_lock(hashtextextended($1, 0))', [key]);
+    if (workMs) await sleep(workMs);
+    const { rows } = await db.query('SELECT pg_advisory_unlock(hashtextextended($1, 0)) ok', [key]);
+    assert(rows[0].ok);
+    db.release();
+  },
+  cycle: (key, workMs) => session.acquire(NAMESPACE, key, hold(workMs)),
+  once: (key, workMs, number) => session.once(NAMESPACE, key, number, hold(workMs)),
+};
+
+const owned = {
+  transaction: (owner) => owner.transaction((db) => db.query(INSERT, [owner.key])),
+  hooked: (owner) => owner.use(() => hooked.query(INSERT, [owner.key])),
+  append: (owner) => owner.append(owner.key),
+  read: async (owner) => assert.deepEqual(
+    await Array.fromAsync(owner.read(), (entry) => String(entry.payload)), [owner.key]),
+  put: (owner, number) => owner.put('name', String(number)),
+  get: async (owner) => assert.equal(String(await owner.get('name')), owner.key),
+};
+
+async function prepare(kind, key) {
+  const owner = await session.acquire(NAMESPACE, key);
+  if (kind === 'read') await owner.append(key);
+  if (kind === 'get') await owner.put('name', key);
+  return owner;
 }
 
-async function bare(key, writes) {
-  if (!connections.has(key)) await connections.set(key, connect()).get(key).connect();
-  const db = connections.get(key);
-  await db.query('SELECT pg_advisory_lock(hashtext($1))', [key]);
-  for (const sql of writes ? ['BEGIN', INSERT, 'COMMIT'] : []) await db.query(sql);
-  await db.query('SELECT pg_advisory_unlock(hashtext($1))', [key]);
+async function run(kind, ms, workMs, keys) {
+  const owners = kind in owned ? await Promise.all(keys.map((key) => prepare(kind, key))) : [];
+  const began = performance.now();
+  const counts = await Promise.all(keys.map(async (key, index) => {
+    let steps = 0;
+    do {
+      steps++;
+      await (kind in owned ? owned[kind](owners[index], steps) : cycles[kind](key, workMs, steps));
+    } while (performance.now() < began + ms);
+    return steps;
+  }));
+  const seconds = (performance.now() - began) / 1000;
+  await Promise.all(owners.map((owner) => owner.release()));
+  return [seconds, ...counts].join(' ');
 }
 
 async function main() {
   for await (const line of createInterface({ input: process.stdin })) {
-    const [kind, work, cycles, ...keys] = line.split(' '), cycle = kind === 'bare' ? bare : fenced;
-    const callers = keys.map(async (key) => {
-      for (let left = Number(cycles); left > 0; left--) await cycle(key, work === 'write');
-    });
-    if (kind !== 'background') await Promise.all(callers);
-    console.log('ok');
+    const [kind, ms, workMs, ...keys] = line.split(' '), waits = kind !== 'background';
+    const answer = run(waits ? kind : 'cycle', Number(ms), Number(workMs), keys);
+    console.log(waits ? await answer : 'ok');
   }
   process.exit();
 }

@@ -1,83 +1,168 @@
-"""Python's callers for the part `cycles`:  callers.py [--async] URL MAX_CONNECTIONS"""
-# The package is not on the path that mypy searches.
+"""Python's callers, as bench/cycle_programs.py describes them:  callers.py [--async] URL"""
+# The packages are not on the path that mypy searches.
 # mypy: disable-error-code=import
 import asyncio
 import os
 import sys
+import threading
+import time
+import traceback
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 from functools import partial
 from typing import Any
 
 import fencedb
 import psycopg
+from psycopg_pool import AsyncConnectionPool, ConnectionPool
 
-URL, MOST = sys.argv[-2], int(sys.argv[-1])
-OPTIONS: dict[str, Any] = {"label": "cycler", **({"max_connections": MOST} if MOST else {})}
-INSERT = "INSERT INTO trip VALUES (1)"
-LOCK, UNLOCK = (f"SELECT pg_advisory_{verb}(hashtext(%s))" for verb in ("lock", "unlock"))
-connections: dict[str, Any] = {}
+URL, NAMESPACE = sys.argv[-1], "cycles"
+INSERT = "INSERT INTO written VALUES (%s)"
+LOCK, UNLOCK = (f"SELECT pg_advisory_{verb}(hashtextextended(%s, 0))"
+                for verb in ("lock", "unlock"))
+POOL: dict[str, Any] = {"min_size": 10, "kwargs": {"autocommit": True}}
+
+
+class Round:
+    """The callers of one line."""
+
+    def __init__(self, line: str) -> None:
+        self.kind, ms, work_ms, *self.keys = line.split()
+        self.seconds, self.work = int(ms) / 1000, int(work_ms) / 1000
+        self.owns = self.kind not in ("lock", "cycle", "once", "background")
+        self.began = self.ended = 0.0
+
+    def goes_on(self, steps: int) -> bool:
+        self.ended = time.monotonic()
+        self.began = self.began or self.ended
+        return steps == 0 or self.ended < self.began + self.seconds
+
+
+def require(holds: object) -> None:
+    if not holds:
+        raise RuntimeError("a key was not held, or a read has a wrong result")
+
+
+def step(session: Any, pool: Any, run: Round, key: str, owner: Any, number: int) -> None:
+    match run.kind:
+        case "lock":
+            with pool.connection() as db:
+                db.execute(LOCK, [key])
+                time.sleep(run.work)
+                require(db.execute(UNLOCK, [key]).fetchone()[0])
+        case "transaction":
+            with owner.transaction() as db:
+                db.execute(INSERT, [key])
+        case "hooked":
+            with pool.connection() as db:
+                db.execute(INSERT, [key])
+        case "append":
+            owner.append(key)
+        case "read":
+            require([entry.payload for entry in owner.read()] == [key.encode()])
+        case "put":
+            owner.put("name", str(number))
+        case "get":
+            require(owner.get("name") == key.encode())
+        case _:
+            with (session.once(NAMESPACE, key, number) if run.kind == "once"
+                  else session.acquire(NAMESPACE, key)) as owner:
+                time.sleep(run.work)
+                require(owner.loss is None)
 
 
 def with_threads() -> None:
-    def fenced(key: str, cycles: int, writes: bool) -> None:
-        for _ in range(cycles):
-            with session.acquire("trips", key) as owner:
-                if writes:
-                    with owner.transaction() as db:
-                        db.execute(INSERT)
+    def caller(run: Round, ready: threading.Barrier, key: str) -> int:
+        try:
+            with session.acquire(NAMESPACE, key) if run.owns else nullcontext() as owner:
+                if owner and run.kind == "read":
+                    owner.append(key)
+                elif owner and run.kind == "get":
+                    owner.put("name", key)
+                ready.wait()
+                steps = 0
+                while run.goes_on(steps):
+                    step(session, hooked if run.owns else plain, run, key, owner,
+                         steps := steps + 1)
+                ready.wait()
+                return steps
+        except Exception:  # The other callers would wait for this one.
+            traceback.print_exc()
+            os._exit(1)
 
-    def bare(key: str, cycles: int, writes: bool) -> None:
-        db = connections[key] = connections.get(key) or connect(autocommit=True)
-        for _ in range(cycles):
-            db.execute(LOCK, [key])
-            if writes:
-                with db.transaction():
-                    db.execute(INSERT)
-            db.execute(UNLOCK, [key])
+    plain, hooked = (ConnectionPool(URL, open=True, **POOL) for _ in range(2))
+    fencedb.follow_owner(hooked)
+    plain.wait()
+    hooked.wait()
+    session = fencedb.Session(partial(psycopg.connect, URL), label="cycler")
+    threads = ThreadPoolExecutor(200)
+    for run in map(Round, sys.stdin):
+        counts = threads.map(partial(caller, run, threading.Barrier(len(run.keys))), run.keys)
+        answer(run, [] if run.kind == "background" else list(counts))
 
-    connect, threads = partial(psycopg.connect, URL), ThreadPoolExecutor(200)
-    with fencedb.Session(connect, **OPTIONS) as session:
-        for kind, work, cycles, *keys in map(str.split, sys.stdin):
-            caller = partial(bare if kind == "bare" else fenced, cycles=int(cycles),
-                             writes=work == "write")
-            results = threads.map(caller, keys)
-            if kind != "background":
-                list(results)
-            print("ok", flush=True)
-        os._exit(0)
+
+async def async_step(session: Any, pool: Any, run: Round, key: str, owner: Any,
+                     number: int) -> None:
+    match run.kind:
+        case "lock":
+            async with pool.connection() as db:
+                await db.execute(LOCK, [key])
+                await asyncio.sleep(run.work)
+                require((await (await db.execute(UNLOCK, [key])).fetchone())[0])
+        case "transaction":
+            async with owner.transaction() as db:
+                await db.execute(INSERT, [key])
+        case "hooked":
+            async with pool.connection() as db:
+                await db.execute(INSERT, [key])
+        case "append":
+            await owner.append(key)
+        case "read":
+            require([entry.payload async for entry in owner.read()] == [key.encode()])
+        case "put":
+            await owner.put("name", str(number))
+        case "get":
+            require(await owner.get("name") == key.encode())
+        case _:
+            async with (session.once(NAMESPACE, key, number) if run.kind == "once"
+                        else session.acquire(NAMESPACE, key)) as owner:
+                await asyncio.sleep(run.work)
+                require(owner.loss is None)
 
 
 async def with_asyncio() -> None:
-    async def fenced(key: str, cycles: int, writes: bool) -> None:
-        for _ in range(cycles):
-            async with session.acquire("trips", key) as owner:
-                if writes:
-                    async with owner.transaction() as db:
-                        await db.execute(INSERT)
+    async def caller(run: Round, ready: asyncio.Barrier, key: str) -> int:
+        async with session.acquire(NAMESPACE, key) if run.owns else nullcontext() as owner:
+            if owner and run.kind == "read":
+                await owner.append(key)
+            elif owner and run.kind == "get":
+                await owner.put("name", key)
+            await ready.wait()
+            steps = 0
+            while run.goes_on(steps):
+                await async_step(session, hooked if run.owns else plain, run, key, owner,
+                                 steps := steps + 1)
+            await ready.wait()
+            return steps
 
-    async def bare(key: str, cycles: int, writes: bool) -> None:
-        db = connections[key] = connections.get(key) or await connect(autocommit=True)
-        for _ in range(cycles):
-            await db.execute(LOCK, [key])
-            if writes:
-                async with db.transaction():
-                    await db.execute(INSERT)
-            await db.execute(UNLOCK, [key])
+    plain, hooked = (AsyncConnectionPool(URL, open=False, **POOL) for _ in range(2))
+    fencedb.follow_owner(hooked)
+    await asyncio.gather(plain.open(wait=True), hooked.open(wait=True))
+    session = fencedb.AsyncSession(partial(psycopg.AsyncConnection.connect, URL), label="cycler")
+    started = []
+    while line := await asyncio.to_thread(sys.stdin.readline):
+        run = Round(line)
+        ready = asyncio.Barrier(len(run.keys))
+        started.append(asyncio.gather(*(caller(run, ready, key) for key in run.keys)))
+        answer(run, [] if run.kind == "background" else await started.pop())
+    os._exit(0)
 
-    connect, started = partial(psycopg.AsyncConnection.connect, URL), []
-    async with fencedb.AsyncSession(connect, **OPTIONS) as session:
-        while line := await asyncio.to_thread(sys.stdin.readline):
-            kind, work, cycles, *keys = line.split()
-            caller = bare if kind == "bare" else fenced
-            started.append(asyncio.gather(*(caller(key, int(cycles), work == "write")
-                                            for key in keys)))
-            if kind != "background":
-                await started.pop()
-            print("ok", flush=True)
-        os._exit(0)
+
+def answer(run: Round, counts: list[int]) -> None:
+    print(run.ended - run.began if counts else "ok", *counts, flush=True)
 
 
 if "--async" in sys.argv:
     asyncio.run(with_asyncio())
-else:
-    with_threads()
+with_threads()
+os._exit(0)  # Some callers still wait.

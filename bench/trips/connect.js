@@ -7,4 +7,4 @@ const { Client } = require('pg');
 const { pathname, searchParams } = new URL(process.argv[2]);
 const address = { database: pathname.slice(1), ...Object.fromEntries(searchParams) };
 
-module.exports = { connect: () => new Client(address) };
+module.exports = { address, connect: () => new Client(address) };

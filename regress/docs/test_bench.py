@@ -9,14 +9,16 @@ import types
 from pathlib import Path
 
 import pytest
+from commands import make_variable, succeed
 
 BENCH = Path(__file__).resolve().parents[2] / "bench"
 sys.path.append(str(BENCH))
-import feed_stores  # noqa: E402 (the line before is for these)
+import cycle_programs  # noqa: E402 (the line before is for these)
+import feed_stores  # noqa: E402
 import job_programs  # noqa: E402
 import plot  # noqa: E402
 from figure import Figure  # noqa: E402
-from parts import recovery, rush, scaling  # noqa: E402
+from parts import cycles, recovery, rush, scaling  # noqa: E402
 from parts.sql_edition import SqlStage  # noqa: E402
 from pgserver import Server  # noqa: E402
 from recovery_faults import FAULTS  # noqa: E402
@@ -187,12 +189,33 @@ def test_a_run_of_the_job_counts_the_round_trips_of_each_client(tmp_path, client
 
 
 def test_a_run_of_cycles_and_idle_counts_statements(tmp_path):
-    done = subprocess.run(["env", "CLIENTS=python", BENCH / "run.py", "--scale", "smoke", "--out", tmp_path, "cycles", "idle"],
-                          capture_output=True, text=True, check=False, timeout=600)
+    done = subprocess.run(["env", "CLIENTS=python", "MEASURES=ratios crowds", BENCH / "run.py", "--scale", "smoke",
+                           "--out", tmp_path, "cycles", "idle"], capture_output=True, text=True, check=False, timeout=600)
     assert done.returncode == 0, done.stderr
     figures = json.loads((tmp_path / "latest.json").read_text())
-    assert 0 < figures["cycles.python.write.fence_1"] < 2  # five round trips of 100 ms
+    assert {key for _, key, _ in TARGETS if key.startswith("cycles.python.")} <= set(figures)
+    assert 0 < figures["cycles.python.cycle_1"] < 25  # The relay delays two round trips by 20 ms.
+    assert 0 < figures["cycles.python.lock_work"] < 20  # Each of ten connections is held for 500 ms.
     assert figures["cycles.python.hot"] >= 40 and "idle.sql.member.wal_bytes" in figures
+
+
+@pytest.mark.parametrize("client", cycle_programs.CLIENTS)
+def test_the_database_confirms_each_step_of_the_callers(server, client):
+    if client == "cpp":
+        succeed("make", "-s", f"{make_variable('BENCH')[0]}/cycles")
+    command = cycle_programs.installed(server.build).get(client) or pytest.skip(f"{client} is not installed")
+    with Stage(server) as stage:
+        stage.sql(cycle_programs.TABLE)
+        with cycle_programs.Callers(stage, command, 0) as callers:
+            for kind in {"lock", *cycles.FEATURES} - cycle_programs.LACKS.get(client, set()):
+                keys = cycle_programs.new_keys(2)
+                assert callers.run(kind, keys)[0] == 2
+                if kind in cycle_programs.STEPS:
+                    with pytest.raises(RuntimeError, match="but the database has"):
+                        cycle_programs.check(stage, kind, dict.fromkeys(keys, 2))
+            stage.sql("SELECT fence.try_fence_acquire(%s, 'kept', 60000)", cycle_programs.NAMESPACE)
+            with pytest.raises(RuntimeError, match="have not released"):
+                cycle_programs.check(stage, "cycle", {"kept": 1})
 
 
 @pytest.mark.expects_in_log('not_asserted: table "fenced" was written')  # in mode warn

@@ -1,4 +1,4 @@
-// Go's callers for the part `cycles`. Its arguments are a URL and the pool's limit.
+// Go's callers, as bench/cycle_programs.py describes them. The argument is a URL.
 package main
 
 import (
@@ -8,18 +8,23 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"fencedb"
 	_ "github.com/jackc/pgx/v5/stdlib"
 )
 
+const namespace = "cycles"
+
 var (
 	ctx     = context.Background()
-	db      = must(sql.Open("pgx", os.Args[1]))
-	session = must(fencedb.NewSession(ctx, db, fencedb.WithLabel("cycler")))
+	pool    = must(sql.Open("pgx", os.Args[1])) // of the advisory locks
+	session = must(fencedb.NewSession(ctx, must(sql.Open("pgx", os.Args[1])),
+		fencedb.WithLabel("cycler")))
 )
 
 func must[T any](value T, err error) T {
@@ -29,52 +34,124 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-func insert(tx *sql.Tx) error {
-	_, err := tx.Exec("INSERT INTO trip VALUES (1)")
-	return err
-}
-
-func fenced(key string, writes bool) {
-	owner := must(session.Acquire(ctx, "trips", key))
-	if writes {
-		must(0, owner.Transact(ctx, insert))
+func require(holds bool) {
+	if !holds {
+		log.Fatal("a key was not held, or a read has a wrong result")
 	}
-	must(0, owner.Release())
 }
 
-func bare(key string, writes bool) {
-	conn := must(db.Conn(ctx))
+type caller struct {
+	kind, key string
+	work      time.Duration
+	owner     *fencedb.Owner
+	steps     int64
+}
+
+func (c *caller) prepare() {
+	if slices.Contains([]string{"lock", "cycle", "once", "background"}, c.kind) {
+		return
+	}
+	switch c.owner = must(session.Acquire(ctx, namespace, c.key)); c.kind {
+	case "read":
+		must(c.owner.Append(ctx, []byte(c.key)))
+	case "get":
+		must(0, c.owner.Put(ctx, "name", []byte(c.key)))
+	}
+}
+
+func (c *caller) lock() {
+	conn, held := must(pool.Conn(ctx)), false
 	defer conn.Close()
-	must(conn.ExecContext(ctx, "SELECT pg_advisory_lock(hashtext($1))", key))
-	if writes {
-		tx := must(conn.BeginTx(ctx, nil))
-		must(0, insert(tx))
-		must(0, tx.Commit())
+	must(conn.ExecContext(ctx, "SELECT pg_advisory_lock(hashtextextended($1, 0))", c.key))
+	time.Sleep(c.work)
+	must(0, conn.QueryRowContext(ctx, "SELECT pg_advisory_unlock(hashtextextended($1, 0))", c.key).
+		Scan(&held))
+	require(held)
+}
+
+func (c *caller) hold(_ context.Context, owner *fencedb.Owner) error {
+	time.Sleep(c.work)
+	return owner.Err()
+}
+
+func (c *caller) step() {
+	switch c.steps++; c.kind {
+	case "lock":
+		c.lock()
+	case "once":
+		require(must(session.Once(ctx, namespace, c.key, c.steps, c.hold)))
+	case "transaction":
+		must(0, c.owner.Transact(ctx, func(tx *sql.Tx) error {
+			_, err := tx.Exec("INSERT INTO written VALUES ($1)", c.key)
+			return err
+		}))
+	case "append":
+		must(c.owner.Append(ctx, []byte(c.key)))
+	case "read":
+		var found []string
+		must(0, c.owner.Read(ctx, 0, func(entry fencedb.Entry) error {
+			found = append(found, string(entry.Payload))
+			return nil
+		}))
+		require(slices.Equal(found, []string{c.key}))
+	case "put":
+		must(0, c.owner.Put(ctx, "name", fmt.Append(nil, c.steps)))
+	case "get":
+		value, _, err := c.owner.Get(ctx, "name")
+		require(string(must(value, err)) == c.key)
+	default:
+		owner := must(session.Acquire(ctx, namespace, c.key))
+		must(0, c.hold(ctx, owner))
+		must(0, owner.Release())
 	}
-	must(conn.ExecContext(ctx, "SELECT pg_advisory_unlock(hashtext($1))", key))
+}
+
+func together(callers []*caller, do func(*caller)) {
+	var running sync.WaitGroup
+	for _, one := range callers {
+		running.Go(func() { do(one) })
+	}
+	running.Wait()
+}
+
+func run(callers []*caller, length time.Duration) (answer []any) {
+	together(callers, (*caller).prepare)
+	began := time.Now()
+	together(callers, func(c *caller) {
+		for c.steps == 0 || time.Since(began) < length {
+			c.step()
+		}
+	})
+	answer = append(answer, time.Since(began).Seconds())
+	together(callers, func(c *caller) {
+		if c.owner != nil {
+			must(0, c.owner.Release())
+		}
+	})
+	for _, one := range callers {
+		answer = append(answer, one.steps)
+	}
+	return answer
+}
+
+func ms(word string) time.Duration {
+	return time.Duration(must(strconv.Atoi(word))) * time.Millisecond
 }
 
 func main() {
-	db.SetMaxIdleConns(100)
-	db.SetMaxOpenConns(must(strconv.Atoi(os.Args[2])))
-	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); fmt.Println("ok") {
-		words, cycle := strings.Fields(lines.Text()), fenced
-		kind, work, cycles, keys := words[0], words[1], must(strconv.Atoi(words[2])), words[3:]
-		if kind == "bare" {
-			cycle = bare
+	pool.SetMaxOpenConns(10)
+	pool.SetMaxIdleConns(10)
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		words := strings.Fields(lines.Text())
+		var callers []*caller
+		for _, key := range words[3:] {
+			callers = append(callers, &caller{kind: words[0], key: key, work: ms(words[2])})
 		}
-		var callers sync.WaitGroup
-		for _, key := range keys {
-			callers.Add(1)
-			go func(key string) {
-				defer callers.Done()
-				for left := cycles; left > 0; left-- {
-					cycle(key, work == "write")
-				}
-			}(key)
-		}
-		if kind != "background" {
-			callers.Wait()
+		if words[0] == "background" {
+			go run(callers, 0)
+			fmt.Println("ok")
+		} else {
+			fmt.Println(run(callers, ms(words[1]))...)
 		}
 	}
 }
