@@ -86,8 +86,7 @@ def java(timers, folder):
 
 
 @pytest.mark.parametrize("client, lacks", [
-    (java, {"eager_poll_pause", "eager_wait", "longest_job_pause", *OF_OWN_POOL}
-     - {"wait_overrun"}),
+    (java, {"eager_poll_pause", "eager_wait", "longest_job_pause"}),
     (python, []), (node, []), (golang, ["longest_job_pause", *OF_OWN_POOL]),
     (cpp, ["connect_pause", "hanging_connect_pause", "commit_deadline", "term_interval",
            "fleet_interval", "longest_job_pause", *OF_OWN_POOL])])

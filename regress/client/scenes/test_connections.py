@@ -153,7 +153,7 @@ def test_calls_and_transactions_share_max_connections(behind_proxy):
     assert [second.go(), third.answer(), poll.reply()] == ["ok", "1", None]
 
 
-@plays("postgresql", "sql", without=OTHERS | cast.WITHOUT_CANCEL)
+@plays("postgresql", "sql", without=OTHERS | cast.WITHOUT_CANCEL, also={"java"})
 def test_nothing_overtakes_a_cancelled_call(stage, behind_proxy):
     a, proxy = behind_proxy()
     proxy("count late-win")

@@ -1,10 +1,13 @@
-"""Java beside Python, through PgBouncer, and by its round trips."""
+"""Java beside Python, through PgBouncer, by its round trips, and on further connections."""
+import itertools
+import time
 from types import SimpleNamespace
 
 import pytest
 from client.scenes.failover_stage import PORT
 from client.scenes.fleet_stage import NEVER
-from client.scenes.scene_stage import IN_JAVA
+from client.scenes.proxy_stage import SECONDS, held, logins
+from client.scenes.scene_stage import IN_JAVA, holds_for
 from pooler import Pooler
 from program import wait_until
 
@@ -74,3 +77,65 @@ def test_a_block_adds_two_round_trips_a_job_three_and_a_skipped_job_costs_one(st
 
     assert trips("acquire k 0", "release k") == (["1", "ok"], 2)
     assert [trips("job k 1 - 0"), trips("job k 1 - 0")] == [(["ran"], 3), (["skipped"], 1)]
+
+
+@IN_JAVA
+def test_the_calls_of_a_key_wait_behind_its_release_and_take_no_connection(behind_proxy):
+    a, proxy = behind_proxy()
+    assert a.ask("suspend deadlines") == "ok"
+    held(proxy, "fence_release", a, "release k0")
+    calls = [a.send("acquire k0 0") for _ in range(3)]
+    assert a.ask("acquire j 0") == "1"
+    holds_for(0.3, lambda: not any(call.reply() for call in calls) and logins(proxy) == 3)
+    proxy("free")
+
+    assert sorted(call.answer() for call in calls) == ["2", "contended", "contended"]
+
+
+@IN_JAVA
+def test_a_call_whose_further_connection_breaks_needs_no_login(behind_proxy):
+    a, proxy = behind_proxy()
+    blocked = held(proxy, "slow-poll", a, "acquire slow-poll 0")
+    proxy("cut-before it-breaks")
+    broken = a.send("acquire it-breaks 0")
+    wait_until(lambda: proxy("unspent") == 0)
+    proxy("free")
+
+    assert [blocked.answer(), broken.answer(), logins(proxy)] == ["1", "1", 3]
+
+
+@pytest.mark.long
+@IN_JAVA
+def test_a_further_connection_is_pinged_after_another_has_broken(behind_proxy):
+    a, proxy = behind_proxy()
+    blocked = held(proxy, "slow-poll", a, "acquire slow-poll 0")
+    began = time.monotonic()
+    assert a.ask("acquire j 0") == "1"
+    proxy("free")
+    assert blocked.answer() == "1"
+    proxy("cut-before it-breaks")
+    assert a.ask("acquire it-breaks 0") == "1"
+    proxy("silence")
+
+    calls = [a.send(f"acquire silent-{n} 0") for n in range(2)]
+    wait_until(lambda: proxy("swallowed") >= 2 or time.monotonic() - began >= SECONDS["idle_limit"])
+    assert proxy("swallowed silent-") <= 1
+    proxy("cut")
+    assert [call.answer() for call in calls] == ["1", "1"]
+
+
+@pytest.mark.long
+@IN_JAVA
+def test_busy_further_connections_make_room_if_the_renewals_cannot_log_in(stage, behind_proxy):
+    def backends_after_calls() -> int:
+        calls = [a.send(f"acquire key-{next(numbers)} 0") for _ in range(3)]
+        assert [call.answer() for call in calls] == ["1"] * 3
+        return len(stage.backends())
+
+    (a, proxy), numbers = behind_proxy(lease=30000), itertools.count()
+    proxy("delay 100")
+    wait_until(lambda: backends_after_calls() > 2)
+    proxy("refuse 53300 sorry, too many clients already")
+    proxy("cut-before fence_renew_many")
+
+    wait_until(lambda: backends_after_calls() == 1)

@@ -51,7 +51,7 @@ RULES = {
         "unrefused": ("lease_failover_claim.go", "!o.superseded.Load()", "true", REFUSED),
         "leader or fleet": ("lease_failover_claim.go", "o.resumes &&", "", OTHER_KEYS)},
     "java": {
-        "ZF007": ("FailoverClaim.java", "&& hasFailedOver()", "", NO_FAILOVER),
+        "ZF007": ("FailoverClaim.java", "&& hasFailedOver(channel)", "", NO_FAILOVER),
         "trusted": ("Lease.java", "&& Clock.now() < lostAt", "", FROZEN),
         "once": ("FailoverClaim.java", "queryOnce", "query", SECOND),
         "unreleased": ("FailoverClaim.java", "!decided &&", "", RELEASED),

@@ -6,7 +6,7 @@ from stress.mutations.patched_client import assert_in_gate, assert_noticed
 RULES = {
     "loss by the clock": ("Lease", "Clock.now() >= lostAt", "false", "network", "without_a_server"),
     "refused renewal": ("Renewal", "code == null", "true", "sessions", "a_deposed_key"),
-    "late win": ("Campaign", "  answer = send(first);", "", "network", "answered_late"),
+    "late win": ("Campaign", "  answer = send(first, channel);", "", "network", "answered_late"),
     "resignation": ("Campaign", "placed || inDoubt", "false", "network", "cancelled_as_it_wins"),
     "deadline": ("Channel", "abort(open);", "", "network", "silent_connections_are_replaced"),
     "maxHold": ("Lease", "Clock.now() >= holdUntil", "false", "ownership", "after_max_hold"),

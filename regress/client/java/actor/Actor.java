@@ -46,7 +46,12 @@ final class Actor extends Handler {
 
   private Actor(String[] arguments) throws IOException {
     database = new Database(URI.create(arguments[0]));
-    fence = new Fence(database::connect, Order.time(arguments[1]), arguments[2]);
+    Duration lease = Order.time(arguments[1]);
+    String most = System.getenv("MAX_CONNECTIONS");
+    fence =
+        most == null
+            ? new Fence(database::connect, lease, arguments[2])
+            : new Fence(database::connect, lease, arguments[2], Integer.parseInt(most));
   }
 
   public static void main(String[] arguments) throws Exception {
@@ -74,8 +79,9 @@ final class Actor extends Handler {
     Session session = fence.session;
     if (session.timing.lease() >= 10 * Timing.SECOND) {
       session.calls.call(
-          () -> {
-            session.open();
+          new Name("warm-up", "open"),
+          kept -> {
+            session.open(kept);
             return true;
           });
       return;

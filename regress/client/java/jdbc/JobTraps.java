@@ -186,7 +186,7 @@ final class JobTraps extends OneConnection {
       Work<Exception> work =
           owner -> {
             write(level);
-            Channel own = fence.session.calls;
+            Channel own = fence.session.renewals;
             own.call(() -> owner.lease().call(own, 60 * Timing.SECOND, "fence_renew"));
             Fence.finishAtCommit(owner, db);
             ask("proxy", "cut-after COMMIT");

@@ -333,6 +333,29 @@ final class LeaseCases extends Handler {
     until(end.get()::isClosed);
   }
 
+  void testAPoolsConnectionsAreKeptOnlyUpToAGivenLimit() throws Exception {
+    for (boolean hasLimit : List.of(false, true)) {
+      var answers = new CompletableFuture<Boolean>();
+      var statements = new AtomicInteger();
+      var logins = new AtomicInteger();
+      Fence.Connector pool =
+          () -> {
+            logins.incrementAndGet();
+            return wrap(connect(), () -> statements.getAndIncrement() > 0 || answers.join());
+          };
+      try (var own = hasLimit ? new Fence(pool, HOUR, null, 3) : new Fence(pool, HOUR, null)) {
+        Future<?> blocked = threads.submit(() -> own.key("app", "a" + hasLimit).acquire(_ -> {}));
+        until(() -> statements.get() > 0);
+        Future<?> free = threads.submit(() -> own.key("app", "b" + hasLimit).acquire(_ -> {}));
+        same(hasLimit, Threads.await(free, hasLimit ? 60 * Timing.SECOND : Timing.SECOND / 2));
+        same(hasLimit, logins.get() > 2);
+        answers.complete(true);
+        blocked.get();
+        free.get();
+      }
+    }
+  }
+
   void testTheClockCountsASleepButNotASettingOfTheTime() {
     var wallTime = new AtomicLong();
     var uptime = new AtomicLong();
@@ -350,6 +373,7 @@ final class LeaseCases extends Handler {
     var bad = IllegalArgumentException.class;
     fails(bad, "lease", () -> new Fence(this::connect, Duration.ofMillis(30), null).close());
     fails(bad, "label", () -> new Fence(this::connect, HOUR, "é".repeat(128)).close());
+    fails(bad, "maxConnections", () -> new Fence(this::connect, HOUR, null, 2).close());
     fails(bad, "namespace", () -> fence.key("", "k"));
     fails(bad, "key", () -> fence.key("app", "\0"));
     fails(bad, "key", () -> fence.key("app", "😀".substring(1)));
@@ -392,6 +416,20 @@ final class LeaseCases extends Handler {
                 throw e.getCause();
               }
             }));
+  }
+
+  /** Wraps a connection, as a pool does. */
+  private static Connection wrap(Connection target, Callable<?> beforeStatement) {
+    return (Connection)
+        Proxy.newProxyInstance(
+            LeaseCases.class.getClassLoader(),
+            new Class<?>[] {Connection.class},
+            (proxy, method, arguments) -> {
+              if (method.getName().equals("prepareStatement")) {
+                beforeStatement.call();
+              }
+              return method.invoke(target, arguments);
+            });
   }
 
   private Connection connect() throws SQLException {

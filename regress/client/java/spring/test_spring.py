@@ -142,7 +142,7 @@ def test_the_metadata_has_every_property_with_its_default():
     main = CLIENT / "spring-boot/src/main"
     source = (main / "java/fencedb/spring/FenceProperties.java").read_text()
     bound = {"fence." + re.sub("([A-Z])", r"-\1", name).lower(): default
-             for default, name in re.findall(r'(?:\("(\w*)"\) )?String (\w+)', source)}
+             for default, name in re.findall(r'(?:\("(\w*)"\) )?(?:String|int) (\w+)', source)}
     file = main / "resources/META-INF/spring-configuration-metadata.json"
     described = json.loads(file.read_text())["properties"]
-    assert {one["name"]: one.get("defaultValue", "") for one in described} == bound
+    assert {one["name"]: str(one.get("defaultValue", "")) for one in described} == bound

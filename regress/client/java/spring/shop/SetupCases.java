@@ -67,6 +67,7 @@ final class SetupCases extends Cases {
               });
     }
     assertStartFails("fence.lease must be a duration", pool(), "fence.lease=30");
+    assertStartFails("maxConnections must be at least 3", pool(), "fence.max-connections=2");
   }
 
   @Case

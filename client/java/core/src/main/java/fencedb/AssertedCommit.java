@@ -62,7 +62,8 @@ final class AssertedCommit {
     if (id == null || !SqlErrors.stateOf(explained).matches("ZF00[13]")) {
       return false;
     }
-    Session session = transaction.parts.get(0).hold.lease.session;
+    Lease lease = transaction.parts.get(0).hold.lease;
+    Session session = lease.session;
     long deadline = session.timing.callDeadline();
     try {
       // A backend sends its last error a moment before it rolls back.
@@ -72,7 +73,7 @@ final class AssertedCommit {
         String status =
             session
                 .calls
-                .call(() -> session.calls.query(deadline, STATUS, id))
+                .call(lease.name, channel -> channel.query(deadline, STATUS, id))
                 .values()
                 .get("status");
         if (!"in progress".equals(status)) {

@@ -18,7 +18,7 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * Polls for a queue of calls that wait for one key, and gives each win to the first of them. The
- * polls run on the channel's thread, so a call can leave at any time without ending a statement.
+ * polls run on a channel's thread, so a call can leave at any time without ending a statement.
  */
 final class Campaign {
   private static final String WHO = "?, ?, " + Secret.PLACEHOLDER;
@@ -56,7 +56,7 @@ final class Campaign {
   private boolean woken;
   private boolean placed; // The writer is in the line, or owns the key.
 
-  // Only the channel's thread uses these.
+  // Only the key's tasks use these, and they run one at a time.
   private Secret writer = Secret.newWriter();
   private boolean inDoubt; // A poll of this writer got no answer.
   private boolean answered;
@@ -127,10 +127,10 @@ final class Campaign {
 
   private void pollAfter(long pause) {
     cancelPause.run();
-    cancelPause = session.calls.after(pause, this::poll);
+    cancelPause = session.calls.after(pause, name, this::poll);
   }
 
-  private void poll() {
+  private void poll(Channel channel) {
     Waiter first;
     synchronized (session.waiters) {
       first = queue.peek();
@@ -142,9 +142,9 @@ final class Campaign {
       woken = false;
     }
     try {
-      Answer answer = send(first);
+      Answer answer = send(first, channel);
       if (answer.is("owned") && Clock.now() - answer.sentAt() > session.timing.renewalInterval()) {
-        answer = send(first); // A winner's poll renews its lease.
+        answer = send(first, channel); // A winner's poll renews its lease.
       }
       session.outage.succeeded(this);
       settle(answer);
@@ -155,11 +155,11 @@ final class Campaign {
     }
   }
 
-  private Answer send(Waiter first) {
-    session.open();
+  private Answer send(Waiter first, Channel channel) {
+    session.open(channel);
     long deadline = session.timing.callDeadline();
     long lease = Timing.millis(session.timing.lease());
-    long unanswered = session.calls.unanswered();
+    long unanswered = channel.unanswered();
     Request.Schedule job = request.schedule();
     List<Object> who = List.of(name.namespace(), name.key(), writer);
     List<@Nullable Object> values = new ArrayList<>(who);
@@ -177,14 +177,14 @@ final class Campaign {
     }
     String members = "SELECT * FROM pg_catalog.jsonb_each_text(" + call + ")" + UNLESS_TOO_OLD;
     try {
-      Answer answer = session.calls.query(deadline, members, values.toArray());
+      Answer answer = channel.query(deadline, members, values.toArray());
       synchronized (session.waiters) {
         answered = true;
         placed = !isTry || answer.is("owned");
       }
       return answer;
     } finally {
-      inDoubt |= session.calls.unanswered() > unanswered;
+      inDoubt |= channel.unanswered() > unanswered;
     }
   }
 

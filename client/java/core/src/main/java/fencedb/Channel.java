@@ -7,18 +7,21 @@ import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Future;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Function;
 import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * One of a session's two connections, with the only thread that uses it. So no call overtakes
- * another, no owner is current there, and the interrupt of a virtual thread cannot close its
- * socket.
+ * One of a session's connections, with the only thread that uses it. So no owner is current there,
+ * and the interrupt of a virtual thread cannot close its socket.
+ *
+ * <p>A further channel never connects again, because a refused login must fail no call. Once its
+ * connection has broken, the kept channel sends the rest of its task's queries.
  */
 final class Channel {
   /** The rows of a query, each a name and a value. */
@@ -36,26 +39,48 @@ final class Channel {
       "SELECT proname, 'true' FROM pg_catalog.pg_proc"
           + " WHERE pronamespace = pg_catalog.to_regnamespace('fence')";
 
+  final long openedAt = Clock.now();
+
   private final ScheduledThreadPoolExecutor thread;
   private final Dialer dialer;
   private final Log log;
   private final boolean renews;
+  private final @Nullable Channel kept; // Only a further channel has one.
   private volatile @Nullable Connection connection;
   private volatile boolean closed;
+  private volatile boolean isQuerying;
+  private volatile long usedAt = openedAt;
+  private volatile long brokeAt = -Timing.FOREVER;
   private long dueAt; // The running task was due then.
   private long silentAt; // A new connection last missed a deadline then.
   private long unanswered;
 
   Channel(Dialer dialer, Log log, boolean renews) {
+    this(dialer, log, renews, null);
+  }
+
+  private Channel(Dialer dialer, Log log, boolean renews, @Nullable Channel kept) {
     this.thread = Threads.serial(renews ? "fence-renewals" : "fence-calls");
     this.dialer = dialer;
     this.log = log;
     this.renews = renews;
+    this.kept = kept;
   }
 
-  /** Runs a task, which may query, on the channel's thread. Returns what cancels it. */
-  Runnable after(long delay, Runnable task) {
-    long due = Clock.now() + Math.max(delay, 0);
+  /** Makes a further channel beside this one, which is the kept one. */
+  Channel further(Connection open) {
+    var channel = new Channel(dialer, log, false, this);
+    channel.connection = open;
+    return channel;
+  }
+
+  /** Runs a task, which may query, on the channel's thread. */
+  void after(long delay, Runnable task) {
+    at(Clock.now() + Math.max(delay, 0), task);
+  }
+
+  /** The time may have passed, if the task has waited for a channel. */
+  void at(long due, Runnable task) {
     Runnable timed =
         () -> {
           dueAt = due;
@@ -65,8 +90,7 @@ final class Channel {
             log.event(Level.ERROR, "internal-error", "has failed in the background", e);
           }
         };
-    Future<?> scheduled = thread.schedule(timed, delay, TimeUnit.NANOSECONDS);
-    return () -> scheduled.cancel(false);
+    var _ = thread.schedule(timed, due - Clock.now(), TimeUnit.NANOSECONDS);
   }
 
   /** Runs such a task and waits for it, which the deadlines of the queries limit. */
@@ -77,6 +101,44 @@ final class Channel {
   /** How many queries have lost their connection. The server may yet run those. */
   long unanswered() {
     return unanswered;
+  }
+
+  boolean isOpen() {
+    return connection != null;
+  }
+
+  boolean isQuerying() {
+    return isQuerying;
+  }
+
+  /** When its last query ended. */
+  long usedAt() {
+    return usedAt;
+  }
+
+  /** When a query last lost its connection, here or on a further channel. */
+  long brokeAt() {
+    return kept == null ? brokeAt : kept.brokeAt;
+  }
+
+  /**
+   * Pings a connection that may have died while idle, because a query would wait for its whole
+   * deadline. Returns false if it has closed the connection.
+   */
+  boolean verify() {
+    Connection open = connection;
+    if (open == null || usedAt > Math.max(Clock.now() - Timing.PING_AFTER, brokeAt())) {
+      return true;
+    }
+    try {
+      if (open.isValid(Math.toIntExact(Timing.PING_DEADLINE / Timing.SECOND))) {
+        return true;
+      }
+    } catch (SQLException | RuntimeException e) {
+      // It is of no use either.
+    }
+    drop(open);
+    return false;
   }
 
   Connection connect() {
@@ -95,18 +157,40 @@ final class Channel {
    * For a query that is safe to repeat: a connection that broke while it was idle is no failure.
    */
   Answer query(long deadline, String sql, @Nullable Object... arguments) {
-    boolean wasOpen = connection != null;
-    try {
-      return queryOnce(deadline, sql, arguments);
-    } catch (Unavailable e) {
-      if (!wasOpen || connection != null) {
-        throw e;
+    if (isOpen()) {
+      try {
+        return queryOnce(deadline, sql, arguments);
+      } catch (Unavailable e) {
+        if (isOpen()) {
+          throw e;
+        }
       }
-      return queryOnce(deadline, sql, arguments);
     }
+    return kept == null
+        ? send(deadline, sql, arguments)
+        : passTo(kept, other -> other.query(deadline, sql, arguments));
   }
 
   Answer queryOnce(long deadline, String sql, @Nullable Object... arguments) {
+    return kept == null || isOpen()
+        ? send(deadline, sql, arguments)
+        : passTo(kept, other -> other.queryOnce(deadline, sql, arguments));
+  }
+
+  private Answer passTo(Channel other, Function<Channel, Answer> query) {
+    Supplier<Answer> counted =
+        () -> {
+          long before = other.unanswered;
+          try {
+            return query.apply(other);
+          } finally {
+            unanswered += other.unanswered - before;
+          }
+        };
+    return Threads.result(CompletableFuture.supplyAsync(counted, ready -> other.at(dueAt, ready)));
+  }
+
+  private Answer send(long deadline, String sql, @Nullable Object[] arguments) {
     // Otherwise the last of many calls would wait for the deadlines of all before it.
     if (silentAt - dueAt > deadline) {
       throw silence(deadline, null);
@@ -124,6 +208,7 @@ final class Channel {
               }
             });
     boolean usable = true;
+    isQuerying = true;
     try {
       return execute(open, sql, arguments);
     } catch (SQLException | RuntimeException e) {
@@ -143,12 +228,19 @@ final class Channel {
       }
       throw Errors.translate(e);
     } finally {
+      isQuerying = false;
+      usedAt = Clock.now();
       cancelTimer.run();
       if (settled.getAndSet(true) || !usable) {
-        connection = null;
-        Threads.background(() -> Dialer.close(open));
+        Objects.requireNonNullElse(kept, this).brokeAt = Clock.now();
+        drop(open);
       }
     }
+  }
+
+  private void drop(Connection open) {
+    connection = null;
+    Threads.background(() -> Dialer.close(open));
   }
 
   /** Translates a query's error, and asks the database for what its remedy depends on. */

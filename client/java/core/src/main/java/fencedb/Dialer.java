@@ -19,14 +19,29 @@ final class Dialer {
   private final Timing timing;
   private final AtomicInteger hanging = new AtomicInteger();
   private @Nullable FenceException failure;
-  private volatile long failedAt;
+  private volatile long failedAt = -Timing.FOREVER;
   private volatile long pause;
   private volatile long refusedSince = Timing.FOREVER;
   private volatile @Nullable String host; // null until the first connection
+  private volatile boolean mayBorrow;
 
   Dialer(Fence.Connector connector, Timing timing) {
     this.connector = connector;
     this.timing = timing;
+  }
+
+  /** Makes a dialer whose attempts and failures are its own. */
+  Dialer another() {
+    return new Dialer(connector, timing);
+  }
+
+  /** Whether the connector has returned a wrapped connection, as a pool does. */
+  boolean mayBorrow() {
+    return mayBorrow;
+  }
+
+  long failedAt() {
+    return failedAt;
   }
 
   boolean hasConnected() {
@@ -91,6 +106,7 @@ final class Dialer {
           "in Spring Boot, spring.autoconfigure.exclude=fencedb.spring.FenceAutoConfiguration runs"
               + " the application with nothing fenced");
       connection.setAutoCommit(true);
+      mayBorrow = !PgjdbcAdapter.isUnwrapped(connection);
       Matcher hosts = HOSTS.matcher(String.valueOf(connection.getMetaData().getURL()));
       host = hosts.find() ? " at " + Text.escaped(hosts.group(1)) : "";
       if (!result.complete(connection)) {

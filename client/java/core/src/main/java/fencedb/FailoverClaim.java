@@ -18,12 +18,12 @@ final class FailoverClaim {
   }
 
   /** Throws while the database cannot say, because a release would rule the claim out. */
-  void beforeRelease() {
-    boolean failedOver = !decided && lease.leads && lease.isTrusted() && hasFailedOver();
+  void beforeRelease(Channel channel) {
+    boolean failedOver = !decided && lease.leads && lease.isTrusted() && hasFailedOver(channel);
     decided = true; // A claim or a release follows, and may take effect without an answer.
     if (failedOver && lease.isTrusted()) { // The answer may have come late.
       try {
-        lease.session.calls.queryOnce(
+        channel.queryOnce(
             Timing.RELEASE_DEADLINE,
             CLAIM,
             lease.name.namespace(),
@@ -36,9 +36,9 @@ final class FailoverClaim {
     }
   }
 
-  private boolean hasFailedOver() {
+  private boolean hasFailedOver(Channel channel) {
     try {
-      lease.call(lease.session.calls, Timing.RELEASE_DEADLINE, "fence_check");
+      lease.call(channel, Timing.RELEASE_DEADLINE, "fence_check");
       return false;
     } catch (Unavailable e) {
       throw e;

@@ -10,13 +10,19 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.OptionalInt;
 import java.util.concurrent.Executor;
 import javax.sql.DataSource;
 import org.jspecify.annotations.Nullable;
 
 /**
  * A session that takes keys and renews their leases. One serves all threads of an application. It
- * opens two connections at its first use, and logs to the {@link System.Logger} {@code fencedb}.
+ * logs to the {@link System.Logger} {@code fencedb}.
+ *
+ * <p>It opens two connections at its first use. While calls for different keys have to wait for
+ * each other, it opens up to seven more, and closes those after 5 seconds without use. If the
+ * connector returns anything but the driver's own connections, they may be a pool's. The session
+ * then stays at two, unless you give it {@code maxConnections}.
  *
  * <pre>{@code
  * var fence = new Fence(() -> DriverManager.getConnection(url));
@@ -30,7 +36,7 @@ public final class Fence implements AutoCloseable {
   public interface Connector {
     /**
      * Opens a connection to the primary. Do not borrow it from the application's pool: if that ran
-     * dry, leases could not be renewed.
+     * dry, leases could not be renewed. Several threads may call this at once.
      *
      * @return a new connection, which Fence will close
      * @throws SQLException if it cannot be opened
@@ -59,6 +65,29 @@ public final class Fence implements AutoCloseable {
    * @throws IllegalArgumentException if the lease or the label is out of range
    */
   public Fence(Connector connector, Duration lease, @Nullable String label) {
+    this(connector, lease, label, OptionalInt.empty());
+  }
+
+  /**
+   * Creates a session with a limit on its connections. It does not connect yet.
+   *
+   * @param connector opens its connections
+   * @param lease as for {@link #Fence(Connector, Duration, String)}
+   * @param label as for {@link #Fence(Connector, Duration, String)}
+   * @param maxConnections the most connections that it has at once, which is at least 3. The other
+   *     constructors allow 9.
+   * @throws IllegalArgumentException if an argument is out of range
+   */
+  public Fence(Connector connector, Duration lease, @Nullable String label, int maxConnections) {
+    this(connector, lease, label, OptionalInt.of(maxConnections));
+  }
+
+  private Fence(
+      Connector connector, Duration lease, @Nullable String label, OptionalInt maxConnections) {
+    if (maxConnections.isPresent() && maxConnections.getAsInt() < 3) {
+      throw new IllegalArgumentException(
+          "maxConnections must be at least 3, but is " + maxConnections.getAsInt());
+    }
     long length = Timing.nanos("lease", lease);
     if (length < 100 * Timing.MILLISECOND || length > Duration.ofDays(1).toNanos()) {
       throw new IllegalArgumentException(
@@ -69,7 +98,8 @@ public final class Fence implements AutoCloseable {
     if (name.getBytes(StandardCharsets.UTF_8).length > 255) {
       throw new IllegalArgumentException("the label must have at most 255 bytes");
     }
-    session = new Session(Objects.requireNonNull(connector, "connector"), new Timing(length), name);
+    Objects.requireNonNull(connector, "connector");
+    session = new Session(connector, new Timing(length), name, maxConnections);
   }
 
   /**

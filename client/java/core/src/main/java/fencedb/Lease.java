@@ -96,6 +96,12 @@ final class Lease {
     }
   }
 
+  /** Waits for such a call, on any other thread. */
+  private boolean ask(String function, Object... more) {
+    return session.calls.call(
+        name, channel -> call(channel, session.timing.callDeadline(), function, more));
+  }
+
   synchronized @Nullable Refused loss() {
     if (!ended.isDone() && Clock.now() >= lostAt) {
       lose(
@@ -176,9 +182,7 @@ final class Lease {
   /** Whether the database answers that the key is still owned. */
   boolean isConfirmed() {
     try {
-      return isOwned()
-          && session.calls.call(
-              () -> call(session.calls, session.timing.callDeadline(), "fence_check"));
+      return isOwned() && ask("fence_check");
     } catch (FenceException e) {
       return false;
     }
@@ -203,9 +207,7 @@ final class Lease {
     long end = Clock.now() + session.timing.lease();
     while (true) {
       try {
-        return session.calls.call(
-            () ->
-                call(session.calls, session.timing.callDeadline(), "fence_finish", marked, steps));
+        return ask("fence_finish", marked, steps);
       } catch (Unavailable e) {
         boolean isCancelled = Thread.currentThread().isInterrupted() || session.isClosing;
         if (!isOwned() || Clock.now() >= end || isCancelled) {

@@ -35,6 +35,11 @@ final class PgjdbcAdapter {
     }
   }
 
+  /** Whether it is the driver's own object. The driver's forks change only the package's name. */
+  static boolean isUnwrapped(Connection connection) {
+    return connection.getClass().getSimpleName().equals("PgConnection");
+  }
+
   /** Keeps a statement unnamed, because a pooler may give the next call another backend. */
   static void keepUnnamed(Statement statement) {
     try {

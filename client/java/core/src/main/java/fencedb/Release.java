@@ -3,6 +3,7 @@ package fencedb;
 import fencedb.FenceException.Refused;
 import fencedb.FenceException.Unavailable;
 import java.util.concurrent.CompletableFuture;
+import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /** A release or a resignation, which is repeated in the background until it is answered. */
@@ -16,10 +17,10 @@ final class Release {
   private final Session session;
   private final Name name;
   private final @Nullable Lease lease;
-  private final Runnable send;
+  private final Consumer<Channel> send;
   private final long began = Clock.now();
 
-  private Release(Session session, Name name, @Nullable Lease lease, Runnable send) {
+  private Release(Session session, Name name, @Nullable Lease lease, Consumer<Channel> send) {
     this.session = session;
     this.name = name;
     this.lease = lease;
@@ -29,10 +30,10 @@ final class Release {
   /** Completes {@code tried} after the first attempt. */
   static void release(Lease lease, CompletableFuture<Boolean> tried) {
     var claim = new FailoverClaim(lease);
-    Runnable send =
-        () -> {
-          claim.beforeRelease();
-          lease.call(lease.session.calls, Timing.RELEASE_DEADLINE, "fence_release");
+    Consumer<Channel> send =
+        channel -> {
+          claim.beforeRelease(channel);
+          lease.call(channel, Timing.RELEASE_DEADLINE, "fence_release");
         };
     new Release(lease.session, lease.name, lease, send).start(false, tried);
   }
@@ -44,10 +45,9 @@ final class Release {
       Secret writer,
       boolean inDoubt,
       CompletableFuture<Boolean> tried) {
-    Runnable send =
-        () ->
-            session.calls.query(
-                Timing.RELEASE_DEADLINE, RESIGN, name.namespace(), name.key(), writer);
+    Consumer<Channel> send =
+        channel ->
+            channel.query(Timing.RELEASE_DEADLINE, RESIGN, name.namespace(), name.key(), writer);
     new Release(session, name, null, send).start(inDoubt, tried);
   }
 
@@ -55,30 +55,31 @@ final class Release {
     session.releases.add(this);
     session.calls.after(
         0,
-        () -> {
-          attempt(inDoubt);
+        name,
+        channel -> {
+          attempt(channel, inDoubt);
           tried.complete(true);
         });
   }
 
-  private void attempt(boolean inDoubt) {
+  private void attempt(Channel channel, boolean inDoubt) {
     boolean withinLease = Clock.now() - began < session.timing.lease();
     try {
-      send.run();
+      send.accept(channel);
       answered();
     } catch (Refused e) {
       answered();
     } catch (FenceException e) {
       // A restart or a promotion starts every lease again, so a release outlasts any outage.
       boolean isWorthIt = withinLease || (lease != null && e instanceof Unavailable);
-      if (ended.isDone() || session.calls.isClosed() || !isWorthIt) {
+      if (ended.isDone() || session.pool.isClosed() || !isWorthIt) {
         giveUp(e);
       } else {
         session.outage.failed(this, e);
       }
     }
-    if (!ended.isDone() || (inDoubt && withinLease && !session.calls.isClosed())) {
-      session.calls.after(Timing.RELEASE_PAUSE, () -> attempt(inDoubt));
+    if (!ended.isDone() || (inDoubt && withinLease && !session.pool.isClosed())) {
+      session.calls.after(Timing.RELEASE_PAUSE, name, next -> attempt(next, inDoubt));
     }
   }
 

@@ -1,20 +1,22 @@
 package fencedb;
 
 import java.util.List;
+import java.util.OptionalInt;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Future;
 import java.util.stream.Stream;
 
-/** What the keys of one Fence share: two connections, the log, and all that waits or is held. */
+/** What the keys of one Fence share: its connections, the log, and all that waits or is held. */
 final class Session {
   final Timing timing;
   final String label;
   final Log log;
   final Dialer dialer;
   final Outage outage;
-  final Channel calls;
+  final Pool pool;
+  final Calls calls;
   final Channel renewals;
   final Waiters waiters = new Waiters();
 
@@ -29,20 +31,21 @@ final class Session {
   volatile boolean isClosing;
   volatile Runnable beforeWork = () -> {};
 
-  Session(Fence.Connector connector, Timing timing, String label) {
+  Session(Fence.Connector connector, Timing timing, String label, OptionalInt maxConnections) {
     this.timing = timing;
     this.label = label;
     log = new Log(label);
     dialer = new Dialer(connector, timing);
     outage = new Outage(log, dialer);
-    calls = new Channel(dialer, log, false);
+    pool = new Pool(dialer, log, timing, maxConnections);
+    calls = new Calls(pool);
     renewals = new Channel(dialer, log, true);
   }
 
   /** Opens both connections before the first poll, so that no login delays the first renewal. */
-  void open() {
+  void open(Channel kept) {
     if (!opened.isDone()) {
-      calls.connect();
+      kept.connect();
       renewals.call(renewals::connect);
       renewals.after(0, new Renewal(this));
       opened.complete(true);
@@ -60,6 +63,6 @@ final class Session {
         Threads.all(releases.stream().map(one -> one.ended)), end - Clock.now());
     releases.forEach(release -> release.giveUp(Channel.closedError()));
     Threads.awaitUninterruptibly(
-        Threads.all(Stream.of(calls.close(), renewals.close())), end - Clock.now());
+        Threads.all(Stream.of(pool.close(), renewals.close())), end - Clock.now());
   }
 }

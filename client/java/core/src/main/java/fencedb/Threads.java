@@ -85,7 +85,7 @@ final class Threads {
     awaitUninterruptibly(new CompletableFuture<>(), time);
   }
 
-  static Future<?> all(Stream<? extends CompletableFuture<?>> futures) {
+  static CompletableFuture<?> all(Stream<? extends CompletableFuture<?>> futures) {
     return CompletableFuture.allOf(futures.toArray(CompletableFuture<?>[]::new));
   }
 

@@ -13,11 +13,17 @@ record Timing(long lease) {
   static final long FOREVER = Long.MAX_VALUE / 4;
 
   static final int RENEWAL_BATCH = 2000;
+  static final int FURTHER_CONNECTIONS = 7;
   static final long RELEASE_DEADLINE = 2 * SECOND;
   static final long RELEASE_PAUSE = 200 * MILLISECOND;
   static final long TERM_INTERVAL = 250 * MILLISECOND;
   static final long LONGEST_POLL_PAUSE = 500 * MILLISECOND;
   static final long WAIT_OVERRUN = 2 * SECOND;
+  static final long IDLE_LIMIT = 5 * SECOND;
+  static final long PING_AFTER = 10 * SECOND;
+  static final long PING_DEADLINE = SECOND;
+  static final long GROWTH_DELAY = 10 * MILLISECOND;
+  static final long GROWTH_PAUSE = 5 * SECOND;
   static final long UNLOGGED_WAIT = 5 * SECOND;
 
   long renewalInterval() {
@@ -38,6 +44,10 @@ record Timing(long lease) {
 
   long callDeadline() {
     return clamp(lease * 2 / 5, 5 * SECOND, 30 * SECOND);
+  }
+
+  long growthPauseAfterBreak() {
+    return 2 * callDeadline();
   }
 
   long commitDeadline() {

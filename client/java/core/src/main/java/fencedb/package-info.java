@@ -7,7 +7,7 @@
  * <ol>
  *   <li>Basics: Clock, Timing, Threads, Text, Name, Secret, Log, FenceException, Errors, SqlErrors,
  *       PgjdbcAdapter.
- *   <li>Fence's own connections: Dialer, Outage, Channel.
+ *   <li>Fence's own connections: Dialer, Outage, Channel, Pool, Calls.
  *   <li>Leases: Session, Request, Waiters, Campaign, Lease, Renewal, Release, FailoverClaim.
  *   <li>Jobs: OpenStep, JobSteps, JobVerdict, Job.
  *   <li>Blocks: Hold, CurrentBlock, Owner, Work.

@@ -50,7 +50,10 @@ public final class FenceAutoConfiguration {
   Fence fence(DataSourceHook hook, Environment environment) {
     var properties = FenceProperties.of(environment);
     return new Fence(
-        connector(hook), Durations.parse("fence.lease", properties.lease()), properties.label());
+        connector(hook),
+        Durations.parse("fence.lease", properties.lease()),
+        properties.label(),
+        properties.maxConnections());
   }
 
   /** A test's context may have no database, or an embedded one. Only taking a key fails there. */

@@ -16,6 +16,7 @@ import org.springframework.core.env.Environment;
 record FenceProperties(
     @DefaultValue("30s") String lease,
     @Nullable String label,
+    @DefaultValue("9") int maxConnections,
     @DefaultValue("app") String namespace,
     @DefaultValue("") String dataSource) {
 
