@@ -12,6 +12,10 @@ RULES = {
     "maxHold": ("Lease", "Clock.now() >= holdUntil", "false", "ownership", "after_max_hold"),
     "maxStall": ("Lease", "idle > maxStall", "false", "stalls", "progress_keeps_a_key"),
     "queue": ("Waiters", "one.serves(waiter.request())", "false", "waiters", "share_one_place"),
+    "order of a key": ("Calls", "ofKeys.computeIfAbsent(task.name(), _ -> new ArrayDeque<>())",
+                       "new ArrayDeque<>()", "java", "behind_its_release"),
+    "further login": ("Channel", "passTo(kept, other -> other.query(deadline, sql, arguments))",
+                      "send(deadline, sql, arguments)", "java", "needs_no_login"),
 }
 
 
