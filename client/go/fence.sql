@@ -1317,6 +1317,7 @@ CREATE OR REPLACE FUNCTION fence_internal.held_by(pids integer[]) RETURNS text S
 RETURN '; it is held by process ' || nullif(array_to_string(pids, ', '), '');
 
 -- After a caught lock_timeout. If both timeouts are pending, the server reports only the earlier.
+-- began must lie within the statement. statement_timestamp() is the start of its query string.
 -- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.check_statement_timeout(began timestamptz)
 RETURNS void LANGUAGE plpgsql AS $$
@@ -1387,7 +1388,7 @@ BEGIN
     PERFORM set_config('lock_timeout', callers_timeout, true);
     RETURN true;
   EXCEPTION WHEN lock_not_available THEN
-    PERFORM fence_internal.check_statement_timeout(statement_timestamp()) WHERE takes;
+    PERFORM fence_internal.check_statement_timeout(began) WHERE takes;
     RETURN false;
   END;
 END $$;
@@ -4023,8 +4024,9 @@ RETURN floor(ln(1 + greatest(fence_internal.ms_since(began), 0) / 1e4::float8) /
 -- What a waiter does whenever a notice is due. done is the last result, or at first notices_due.
 --
 -- Only a failed send tells a function that its client has gone, and such a caller of fence_acquire
--- would keep the key idle for a whole lease. fence_lock stores no lease, so it sends nothing. Its
--- caller often has other locks, so it looks for a deadlock instead.
+-- would keep the key idle for a whole lease. The notices have the level INFO, which is sent
+-- whatever client_min_messages says. fence_lock stores no lease, so it sends nothing. Its caller
+-- often has other locks, so it looks for a deadlock instead.
 CREATE OR REPLACE FUNCTION fence_internal.check_wait(asked fence_internal.request, is_first boolean,
   done integer)
 RETURNS integer LANGUAGE plpgsql AS $$
@@ -4037,7 +4039,7 @@ BEGIN
     PERFORM fence_internal.announce_deadlock(me);
   END IF;
   IF NOT asked.is_lock THEN
-    RAISE NOTICE 'fence_acquire is waiting for the key';
+    RAISE INFO 'fence_acquire is waiting for the key';
   ELSIF is_first OR NOT fence_internal.is_free(fence_internal.deadlock_lock(me.ns, me.key)) THEN
     PERFORM fence_internal.check_deadlock(me);
   END IF;
@@ -4058,14 +4060,17 @@ DECLARE
   may_block boolean := asked.is_lock OR NOT fence_internal.may_block_owner();
   polls_since pg_catalog.timestamptz := clock_timestamp();
   checks integer := fence_internal.notices_due(asked.began);
+  has_left boolean := false;
   rest_ms bigint;
   r fence_internal.record;
   s fence_internal.standing;
 BEGIN
   LOOP
-    IF NOT fence_internal.is_waiting(me, earlier) THEN
+    -- Others that have waited for the same ticket hold it in turn, and would pass for its waiter.
+    IF has_left OR NOT fence_internal.is_waiting(me, earlier) THEN
       earlier := (fence_internal.read_queue(me)).earlier;
       EXIT WHEN earlier IS NULL;
+      has_left := false;
     END IF;
     rest_ms := asked.wait_ms - fence_internal.ms_since(asked.began);
     IF ahead > 0 OR rest_ms <= 0 THEN
@@ -4075,8 +4080,8 @@ BEGIN
       PERFORM fence_internal.show_turn(me, ahead), fence_internal.pause(polls_since,
         fence_internal.check_patience(asked, r, s, fence_internal.has_turn(s)));
     ELSIF may_block THEN
-      PERFORM fence_internal.await_ticket(me, earlier, rest_ms),
-        fence_internal.check_statement_timeout(asked.began);
+      has_left := fence_internal.await_ticket(me, earlier, rest_ms);
+      PERFORM fence_internal.check_statement_timeout(asked.began);
     ELSE
       PERFORM fence_internal.pause(polls_since, rest_ms);
     END IF;
@@ -4159,7 +4164,7 @@ RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM fence_internal.keep_lock(fence_internal.won_lock((asked.me).ns, (asked.me).key, ticket));
   IF NOT asked.is_lock THEN
-    RAISE NOTICE 'fence_acquire has finished waiting for the key';
+    RAISE INFO 'fence_acquire has finished waiting for the key';
     -- The notice before this one may be minutes old. If the client has gone since, its host needs a
     -- moment to reset the connection, so that the next notice fails.
     IF fence_internal.ms_since(asked.began) > 10000 THEN
@@ -4271,7 +4276,7 @@ BEGIN
   taken := fence_internal.take_over(me, r, minted, asked.lease_ms,
     current_setting('application_name'), evicted);
   IF turn.ticket IS NOT NULL AND NOT asked.is_lock THEN  -- over TCP, only the second send fails
-    RAISE NOTICE 'fence_acquire has claimed the key';
+    RAISE INFO 'fence_acquire has claimed the key';
   END IF;
   RETURN ROW(jsonb_build_object('epoch', taken.minted::text, 'writer', minted,
     'last', taken.last::text, 'remaining_ms', remaining_ms), rest);
@@ -4705,12 +4710,9 @@ BEGIN
     PERFORM fence_internal.leave_line(me, NULL) WHERE ahead IS NOT NULL;
     INSERT INTO fence_internal.campaign
     VALUES (me.ns, me.key, clock_timestamp(), me.writer, clock_timestamp(), nullif(label, ''));
-  -- An open claim may last a whole lease, so the waiters treat the key as held.
-  ELSIF abs(fence_internal.ms_since(place.seen)) >= (
-      CASE
-        WHEN left_ms = 0 AND NOT fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key))
-          THEN 500
-        ELSE 10000 END)
+  -- Behind an open claim the key counts as free, so later callers would pass a silent place.
+  ELSIF abs(fence_internal.ms_since(place.seen))
+    >= (CASE left_ms WHEN 0 THEN 500 ELSE 10000 END)
   THEN
     UPDATE fence_internal.campaign SET seen = clock_timestamp()
     WHERE ctid = (

@@ -41,8 +41,8 @@ CampaignStep judge_poll(const Poll& poll) noexcept {
 }
 
 CampaignStep judge_waiting(const Poll& poll) noexcept {
-  // An open claim may last a whole lease, so the waiters treat the key as held.
-  const bool held = poll.free_ms == still_held || poll.claim_is_open;
+  // Behind an open claim the key counts as free, so later callers would pass a silent place.
+  const bool held = poll.free_ms == still_held;
   const int64_t quiet_ms = !held                       ? free_refresh_ms
                            : layer(Layer::quiet_polls) ? held_refresh_ms
                                                        : 0;

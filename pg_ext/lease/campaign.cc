@@ -45,7 +45,7 @@ class Campaign {
       still_owner();
     }
     found.owns = is_owner();
-    found.claim_is_open = (found.owns || free) && has_open_claim(name_.hash);
+    found.claim_is_open = found.owns && has_open_claim(name_.hash);
     if (judge_poll(found) == CampaignStep::renew) {  // which does not depend on the line
       return repeat();
     }

@@ -1,6 +1,8 @@
 """Callers of fence_acquire and fence_lock that wait behind one another."""
+import threading
+
 import pytest
-from scene import Background, wait_until
+from scene import Background, repeat_until, wait_until
 from wire import Wire, query
 
 EDITION = "sql"
@@ -122,6 +124,28 @@ def test_a_ticket_that_a_later_waiter_has_just_waited_for_is_no_waiters(scene):
     )).fetchone() == (2, None)
 
 
+def test_callers_behind_the_same_ticket_do_not_wait_for_each_other(scene):
+    """Two later callers pass the first ticket back and forth, so that it is never free."""
+    def pass_on(db):
+        db.execute(scene.fill("""SAVEPOINT s;
+            SELECT pg_advisory_xact_lock(fence_internal.queue('n', {key}), 1), pg_sleep(0.02);
+            ROLLBACK TO s"""))
+
+    _, second = Waiter(scene), Waiter(scene, wait_ms=20_000)
+    stop, later = threading.Event(), [scene.connect(), scene.connect()]
+    for db in later:
+        assert scene.run(db, "BEGIN", "SELECT pg_advisory_xact_lock_shared("
+                                      "fence_internal.queue('n', {key}), 3)") is None
+    loops = [Background(repeat_until, stop, lambda db=db: pass_on(db)) for db in later]
+    try:
+        wait_until(lambda: {db.info.backend_pid for db in later}
+                   <= {pid for pid, *_ in scene.waiting()})
+        assert served(scene, second) == [3]
+    finally:
+        stop.set()
+    assert [one.get() for one in loops] == [None, None]
+
+
 def test_a_deadlock_behind_the_first_waiter_ends_only_the_waiter_that_is_in_it(scene, sql_server):
     """The server looks for it only in the first waiter, which the cycle passes through."""
     sql_server.sql("GRANT SET ON PARAMETER deadlock_timeout TO app")
@@ -150,6 +174,8 @@ def test_the_notices_of_a_long_wait_come_far_apart(scene, due_ms, owed):
 @pytest.mark.parametrize("waited", ["0", "1 hour"])
 def test_a_waiter_whose_client_has_gone_does_not_get_the_key(scene, sql_server, waited):
     wire = Wire(sql_server)
+    wire.send(query("SET client_min_messages = error"))  # Rails and Sequelize hide notices too.
+    wire.answers()
     wire.send(query(scene.fill(f"""SELECT fence_internal.acquire(current_user, 'n', {{key}},
         3600000, 7200000, now() - interval '{waited}', 0)""")))
     wait_until(lambda: scene.ask(

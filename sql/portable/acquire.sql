@@ -54,7 +54,7 @@ BEGIN
   taken := fence_internal.take_over(me, r, minted, asked.lease_ms,
     current_setting('application_name'), evicted);
   IF turn.ticket IS NOT NULL AND NOT asked.is_lock THEN  -- over TCP, only the second send fails
-    RAISE NOTICE 'fence_acquire has claimed the key';
+    RAISE INFO 'fence_acquire has claimed the key';
   END IF;
   RETURN ROW(jsonb_build_object('epoch', taken.minted::text, 'writer', minted,
     'last', taken.last::text, 'remaining_ms', remaining_ms), rest);

@@ -123,12 +123,9 @@ BEGIN
     PERFORM fence_internal.leave_line(me, NULL) WHERE ahead IS NOT NULL;
     INSERT INTO fence_internal.campaign
     VALUES (me.ns, me.key, clock_timestamp(), me.writer, clock_timestamp(), nullif(label, ''));
-  -- An open claim may last a whole lease, so the waiters treat the key as held.
-  ELSIF abs(fence_internal.ms_since(place.seen)) >= (
-      CASE
-        WHEN left_ms = 0 AND NOT fence_internal.is_claimed(fence_internal.key_lock(me.ns, me.key))
-          THEN @free_refresh_ms
-        ELSE @held_refresh_ms END)
+  -- Behind an open claim the key counts as free, so later callers would pass a silent place.
+  ELSIF abs(fence_internal.ms_since(place.seen))
+    >= (CASE left_ms WHEN 0 THEN @free_refresh_ms ELSE @held_refresh_ms END)
   THEN
     UPDATE fence_internal.campaign SET seen = clock_timestamp()
     WHERE ctid = (

@@ -231,6 +231,7 @@ CREATE FUNCTION fence_internal.held_by(pids integer[]) RETURNS text STABLE LANGU
 RETURN '; it is held by process ' || nullif(array_to_string(pids, ', '), '');
 
 -- After a caught lock_timeout. If both timeouts are pending, the server reports only the earlier.
+-- began must lie within the statement. statement_timestamp() is the start of its query string.
 -- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.check_statement_timeout(began timestamptz)
 RETURNS void LANGUAGE plpgsql AS $$
@@ -300,7 +301,7 @@ BEGIN
     PERFORM set_config('lock_timeout', callers_timeout, true);
     RETURN true;
   EXCEPTION WHEN lock_not_available THEN
-    PERFORM fence_internal.check_statement_timeout(statement_timestamp()) WHERE takes;
+    PERFORM fence_internal.check_statement_timeout(began) WHERE takes;
     RETURN false;
   END;
 END $$;

@@ -111,8 +111,9 @@ RETURN floor(ln(1 + greatest(fence_internal.ms_since(began), 0) / 1e4::float8) /
 -- What a waiter does whenever a notice is due. done is the last result, or at first notices_due.
 --
 -- Only a failed send tells a function that its client has gone, and such a caller of fence_acquire
--- would keep the key idle for a whole lease. fence_lock stores no lease, so it sends nothing. Its
--- caller often has other locks, so it looks for a deadlock instead.
+-- would keep the key idle for a whole lease. The notices have the level INFO, which is sent
+-- whatever client_min_messages says. fence_lock stores no lease, so it sends nothing. Its caller
+-- often has other locks, so it looks for a deadlock instead.
 CREATE FUNCTION fence_internal.check_wait(asked fence_internal.request, is_first boolean,
   done integer)
 RETURNS integer LANGUAGE plpgsql AS $$
@@ -125,7 +126,7 @@ BEGIN
     PERFORM fence_internal.announce_deadlock(me);
   END IF;
   IF NOT asked.is_lock THEN
-    RAISE NOTICE 'fence_acquire is waiting for the key';
+    RAISE INFO 'fence_acquire is waiting for the key';
   ELSIF is_first OR NOT fence_internal.is_free(fence_internal.deadlock_lock(me.ns, me.key)) THEN
     PERFORM fence_internal.check_deadlock(me);
   END IF;
@@ -145,14 +146,17 @@ DECLARE
   may_block boolean := asked.is_lock OR NOT fence_internal.may_block_owner();
   polls_since timestamptz := clock_timestamp();
   checks integer := fence_internal.notices_due(asked.began);
+  has_left boolean := false;
   rest_ms bigint;
   r fence_internal.record;
   s fence_internal.standing;
 BEGIN
   LOOP
-    IF NOT fence_internal.is_waiting(me, earlier) THEN
+    -- Others that have waited for the same ticket hold it in turn, and would pass for its waiter.
+    IF has_left OR NOT fence_internal.is_waiting(me, earlier) THEN
       earlier := (fence_internal.read_queue(me)).earlier;
       EXIT WHEN earlier IS NULL;
+      has_left := false;
     END IF;
     rest_ms := asked.wait_ms - fence_internal.ms_since(asked.began);
     IF ahead > 0 OR rest_ms <= 0 THEN
@@ -162,8 +166,8 @@ BEGIN
       PERFORM fence_internal.show_turn(me, ahead), fence_internal.pause(polls_since,
         fence_internal.check_patience(asked, r, s, fence_internal.has_turn(s)));
     ELSIF may_block THEN
-      PERFORM fence_internal.await_ticket(me, earlier, rest_ms),
-        fence_internal.check_statement_timeout(asked.began);
+      has_left := fence_internal.await_ticket(me, earlier, rest_ms);
+      PERFORM fence_internal.check_statement_timeout(asked.began);
     ELSE
       PERFORM fence_internal.pause(polls_since, rest_ms);
     END IF;
@@ -244,7 +248,7 @@ RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM fence_internal.keep_lock(fence_internal.won_lock((asked.me).ns, (asked.me).key, ticket));
   IF NOT asked.is_lock THEN
-    RAISE NOTICE 'fence_acquire has finished waiting for the key';
+    RAISE INFO 'fence_acquire has finished waiting for the key';
     -- The notice before this one may be minutes old. If the client has gone since, its host needs a
     -- moment to reset the connection, so that the next notice fails.
     IF fence_internal.ms_since(asked.began) > 10000 THEN
