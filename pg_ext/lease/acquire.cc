@@ -127,7 +127,7 @@ class Acquisition {
     bool first = try_hold_lock(queue, ExclusiveLock);
     if (!first && left() > 0) {
       show();
-      first = try_hold_lock_for(queue, ExclusiveLock, static_cast<int>(left()));
+      first = enter_wait_queue(name_, deadline_);
     }
     while (!first && has_turn() && is_patient() && monotonic_ms() < patience) {
       nap();

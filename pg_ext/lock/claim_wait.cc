@@ -6,15 +6,58 @@
 #include "pg_ext/base/settings.h"
 #include "pg_ext/lock/watchdog.h"
 
+extern "C" {
+#include "storage/lmgr.h"
+}
+
 namespace fence {
 
 namespace {
 
 int time_left(int64_t deadline) { return static_cast<int>(Max(deadline - monotonic_ms(), 1)); }
 
+// Whether the error is a deadlock whose cycle includes another session's wait for the key's queue.
+// That session needs the key's holder too, so the deadlock would outlast this one. Only the error's
+// detail shows the cycle, and its first line is this session's own wait.
+bool is_deadlock_of_later_waiter(const ErrorData& error, const RecordName& name) {
+  const char* others = error.detail == nullptr ? nullptr : strchr(error.detail, '\n');
+  if (error.sqlerrcode != ERRCODE_T_R_DEADLOCK_DETECTED || others == nullptr) {
+    return false;
+  }
+  const LOCKTAG queue = queue_tag(name.hash);
+  StringInfoData described;
+  initStringInfo(&described);
+  DescribeLockTag(&described, &queue);
+  const bool found = strstr(others, described.data) != nullptr;
+  pfree(described.data);
+  return found;
+}
+
+// As try_hold_lock_for(), but after a later waiter's deadlock it returns false, provided that
+// may_repeat() agrees. The failed wait has already rolled back its subtransaction.
+bool try_hold_as_waiter(const LOCKTAG& tag, LOCKMODE mode, const RecordName& name, int64_t deadline,
+                        const Recheck& may_repeat) {
+  MemoryContext memory = CurrentMemoryContext;
+  volatile bool held = false;
+  PG_TRY();
+  { held = try_hold_lock_for(tag, mode, time_left(deadline)); }
+  PG_CATCH();
+  {
+    MemoryContextSwitchTo(memory);
+    ErrorData* error = CopyErrorData();
+    FlushErrorState();
+    if (!is_deadlock_of_later_waiter(*error, name) || !may_repeat()) {
+      ReThrowError(error);
+    }
+    FreeErrorData(error);
+  }
+  PG_END_TRY();
+  return held;
+}
+
 // The claimant's deadline rises if it takes another key. So from shortly before that deadline, the
 // wait ends now and then to read it again.
-bool wait_in_slices(const LOCKTAG& opener, int64_t deadline) {
+bool wait_in_slices(const LOCKTAG& opener, const RecordName& name, int64_t deadline) {
   const int64_t slice_ms = settings.evict_after / 2;
   if (LockTimeout > 0) {
     deadline = Min(deadline, monotonic_ms() + LockTimeout);
@@ -23,7 +66,8 @@ bool wait_in_slices(const LOCKTAG& opener, int64_t deadline) {
   do {
     const int64_t next = Max(read_claimants_deadline() - slice_ms, monotonic_ms() + slice_ms);
     const int64_t until = layer(Layer::latest_deadline) ? Min(next, deadline) : deadline;
-    held = try_hold_lock_for(opener, ShareLock, time_left(until));
+    held = try_hold_as_waiter(opener, ShareLock, name, until,
+                              [] { return postpone_deadlock_check(); });
   } while (!held && monotonic_ms() < deadline);
   return held;
 }
@@ -39,7 +83,7 @@ void wait_for_opener(const RecordName& name, const VirtualTransactionId& id, Wai
       read_claimants_deadline();
       hold_lock_for(tag, ShareLock, time_left(deadline));
       let_go(tag, ShareLock);
-    } else if (wait_in_slices(tag, deadline)) {
+    } else if (wait_in_slices(tag, name, deadline)) {
       let_go(tag, ShareLock);
     }
   }
@@ -170,6 +214,18 @@ bool enter_claim_queue(const RecordName& name, Waiting waiting, int64_t deadline
                        const Recheck& recheck) {
   return hold_behind_claims(claim_queue_tag(name.hash), ExclusiveLock, name, waiting, deadline,
                             recheck);
+}
+
+bool enter_wait_queue(const RecordName& name, int64_t deadline) {
+  const LOCKTAG queue = queue_tag(name.hash);
+  bool lost_place = false;
+  const auto rejoin = [&] {
+    lost_place = true;
+    return true;
+  };
+  // Only once, because two members of a deadlock could each take it for the other's.
+  return try_hold_as_waiter(queue, ExclusiveLock, name, deadline, rejoin) ||
+         (lost_place && try_hold_lock_for(queue, ExclusiveLock, time_left(deadline)));
 }
 
 bool has_open_claim(uint64_t hash) { return is_held_by_another(gate_tag(hash)); }

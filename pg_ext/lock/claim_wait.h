@@ -42,6 +42,10 @@ int64_t claim_deadline();
 bool enter_claim_queue(const RecordName& name, Waiting waiting, int64_t deadline,
                        const Recheck& recheck = {});
 
+// Takes Exclusive on queue_tag, or returns false at the deadline. If the server ends the wait for a
+// later waiter's deadlock, the caller joins the queue again at its end.
+bool enter_wait_queue(const RecordName& name, int64_t deadline);
+
 // Whether another session has an open claim of the key, or is about to.
 bool has_open_claim(uint64_t hash);
 

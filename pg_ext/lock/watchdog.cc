@@ -45,6 +45,7 @@ struct {
   TimestampTz blocked_since = 0;
   int64_t blocked_seen_ms = 0;
   int64_t next_check_ms = 0;  // after blocked_seen_ms
+  bool check_was_postponed = false;
 } claimant;
 
 // With more than these, the rest are found by the new owner's next assertion or batch renewal. The
@@ -82,6 +83,7 @@ void check_deadlock_if_due(TimestampTz blocked_since) {
   if (blocked_since != claimant.blocked_since) {
     claimant.blocked_since = blocked_since;
     claimant.blocked_seen_ms = monotonic_ms();
+    claimant.check_was_postponed = false;
     claimant.next_check_ms =
         claimant.waiting == Waiting::writer ? writer_deadlock_ms : claim_deadlock_ms;
   }
@@ -272,6 +274,17 @@ int64_t read_claimants_deadline() {
     claimant.read_at = spared_until > 0 || claimant.waiting == Waiting::acquire ? now : INT64_MAX;
   });
   return spared_until;
+}
+
+bool postpone_deadlock_check() {
+  bool is_first_time = false;
+  with_timer_off([&] {
+    is_first_time = !claimant.check_was_postponed;
+    claimant.check_was_postponed = true;
+    claimant.next_check_ms =
+        monotonic_ms() - claimant.blocked_seen_ms + DeadlockTimeout + claim_deadlock_ms;
+  });
+  return is_first_time;
 }
 
 bool is_blocked(const VirtualTransactionId& id) {

@@ -19,6 +19,11 @@ void unwatch_claimant();
 // the time (see clock.h) until which the claimant is spared.
 int64_t read_claimants_deadline();
 
+// After a deadlock that another session should end. Delays the next early check until the server's
+// own check has run in the other sessions. Returns false if it has done so already during this wait
+// of the claimant.
+bool postpone_deadlock_check();
+
 // Whether that transaction waits for a lock.
 bool is_blocked(const VirtualTransactionId& id);
 

@@ -207,6 +207,40 @@ def test_the_servers_timeouts_end_the_wait(scene, edition):
         assert Background(lock, scene, db, HOUR, 1000 if code == "ZF016" else HOUR).get() == code
 
 
+@ON_BOTH_EDITIONS
+@pytest.mark.long(but="sql")
+def test_earlier_statements_of_a_query_string_do_not_use_up_its_timeout(scene):
+    """The first statement has no timeout, and lasts as long as that of the lock."""
+    lock(scene, begin(scene))
+    call = Background(session(scene).execute, f"""SELECT pg_sleep(5); SET statement_timeout = '5s';
+        SELECT fence.fence_lock('n', '{scene.key}', wait_ms => 1)""")
+    assert call.get() == "ZF016"
+
+
+@ON_BOTH_EDITIONS
+def test_a_later_waiter_does_not_pass_a_campaign_that_polls_behind_a_long_holder(scene):
+    def poll():
+        return scene.ask("SELECT fence.fence_campaign('n', %s, %s)", scene.key, owner(1))["owned"]
+
+    def last_seen():
+        return scene.ask("SELECT max(seen) FROM fence_internal.campaign WHERE key = %s", scene.key,
+                         by=getattr(scene, "installer", None))
+
+    holder, later = begin(scene), begin(scene)
+    lock(scene, holder)
+    assert not poll()
+    joined = last_seen()
+    wait_until(lambda: scene.ask("SELECT clock_timestamp() > %s + interval '2 s'", joined))
+    polled = time.monotonic()
+    assert not poll() and last_seen() > joined
+    call = waiting_lock(scene, later)
+    holder.execute("COMMIT")
+    wait_until(lambda: call.done() or poll())
+    was_silent = time.monotonic() - polled > 2  # A campaign may then be passed.
+    scene.ask("SELECT fence.fence_resign('n', %s, %s)", scene.key, owner(1))
+    assert call.get() == "3" or was_silent
+
+
 def outcomes(scene, *transactions):
     """Each takes its first lock. Then all take their second at once, and end."""
     def take(db, name):
@@ -238,6 +272,53 @@ ADVISORY = "SELECT pg_advisory_xact_lock(8)"
     ids=["two keys", "three keys", "a lock first", "a key first"])
 def test_a_deadlock_has_one_victim(scene, transactions):
     assert outcomes(scene, *transactions) == ["40P01"] + ["done"] * (len(transactions) - 1)
+
+
+def patient(scene):
+    """The server's own check for a deadlock never comes in this session."""
+    (db := session(scene)).execute("SET deadlock_timeout = '1h'; BEGIN")
+    return db
+
+
+def deadlock_behind(scene, holder, waiters):
+    """Returns the waiters' calls. The last waiter has a lock that the holder waits for."""
+    lock(scene, holder)
+    waiters[-1].execute(ADVISORY)
+    waiting(scene, holder, holder.execute, ADVISORY)
+    return [waiting_lock(scene, db) for db in waiters]
+
+
+def test_a_deadlock_spares_the_waiters_ahead_of_its_member(scene):
+    """portable/test_tickets.py has the SQL edition's case."""
+    holder, first, second = (patient(scene) for _ in range(3))
+    *ahead, member = deadlock_behind(scene, holder, [first, second, begin(scene)])
+    assert member.get() == "40P01"
+    for db, call, epoch in zip((holder, first), ahead, "23"):
+        db.execute("COMMIT")
+        assert call.get() == epoch
+
+
+def test_so_it_does_one_whose_own_check_comes_first(scene):
+    """The server ends that waiter's wait, which then begins again behind the member's."""
+    holder, first, second, member = patient(scene), patient(scene), begin(scene), patient(scene)
+    *ahead, deadlocked = deadlock_behind(scene, holder, [first, second, member])
+    pid = second.info.backend_pid
+    wait_until(lambda: ahead[1].done() or scene.ask(
+        "SELECT %s = ANY (pg_blocking_pids(%s)) OR now() > waitstart + interval '2 s'"
+        " FROM pg_locks WHERE pid = %s AND NOT granted UNION ALL SELECT false",
+        member.info.backend_pid, pid, pid))
+    member.cancel()
+    assert deadlocked.get() == "57014"
+    for db, call, epoch in zip((holder, first), ahead, "23"):
+        db.execute("COMMIT")
+        assert call.get() == epoch
+
+
+def test_the_first_waiter_ends_a_deadlock_that_no_member_finds(scene):
+    (first := session(scene)).execute("SET deadlock_timeout = 50; BEGIN")
+    calls = deadlock_behind(scene, patient(scene), [first, member := patient(scene)])
+    assert calls[0].get() == "40P01"
+    wait_until(lambda: calls[1].done() or member.cancel())
 
 
 @ON_BOTH_EDITIONS
