@@ -55,6 +55,9 @@ LAYERS = {
     "override_owner": {"AND fence_internal.caller_owns(o.relation)": ""},
     "own_ticket": {"SELECT l.pid, max(l.ticket) FILTER": "SELECT l.pid, min(l.ticket) FILTER"},
     "passes_silent": {"< CASE WHEN free_ms >=": "< CASE WHEN false AND free_ms >="},
+    "period_fits": {"floor(ln(lease_ms / 30000::float8) / ln(4::float8))": "0"},
+    "period_shared": {"IF fence_internal.is_claimed(key_lock # period)":
+                      "IF NOT fence_internal.is_free(key_lock # period)"},
     "purge_keeps_logs": {"AND l.last = -1": ""},
     "renewal_evicts": {"paused := fence_internal.paused_locks();": ""},
     "renewal_snapshot": {"check_unrestricted(), fence_internal.check_snapshot(me);":
@@ -68,6 +71,9 @@ LAYERS = {
                       " PERFORM fence_internal.store_mode(": "PERFORM fence_internal.store_mode("},
     "settings_snapshot": {"AND one.xmax <> 0 FOR SHARE": ""},
     "shows_win": {"keep_lock(fence_internal.won_lock(": "keep_lock(1 # fence_internal.won_lock("},
+    "skip_admits": {"has_recent_period(wanted) THEN PERFORM fence_internal.admit(me, 'own');":
+                    "has_recent_period(wanted) THEN"},
+    "skip_claimed": {"ELSIF fence_internal.is_claimed(wanted) AND": "ELSIF"},
     "spares_first": {"IF fence_internal.waits_for_itself(pg_backend_pid(), NULL) THEN":
                      "IF true THEN"},
     "step_run": {"IF parts[1] <> fence_internal.server_run()::text THEN":

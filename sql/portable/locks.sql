@@ -12,6 +12,8 @@
 --   won      shared     the same, once it has the key tells the next one that it is now first
 --   deadlock shared     the first waiter              makes the others check for a deadlock
 --   deadline shared     an acquire, lock or depose    shows until when it is not evicted
+--   period   exclusive  a lock or try                 lets a try see that its lease still runs
+--            shared     a try, for an instant         tests that
 --   renewing shared     fence_renew_many              shows that it may hold rows of leases
 --   renewer  shared     the same, under a savepoint   shows which session has that subtransaction
 --   lease    shared     the commit of a renewal, or   makes fence_renew_many leave the key out

@@ -1,5 +1,42 @@
 -- fence_lock and try_fence_lock, which take a key for one transaction.
 
+-- Only pg_locks shows a holder's deadline, and reading it takes longer the more keys are held. So a
+-- holder also takes a lock that a try can name, from the key and the number of the current period.
+-- A period lasts 15 s times 4 to the power of scale.
+-- [PUBLIC may execute]
+CREATE FUNCTION fence_internal.current_period(scale float8) RETURNS bigint LANGUAGE sql
+RETURN floor(date_part('epoch', clock_timestamp()) / (15 * 4 ^ scale));
+
+-- For the key's holder, before its deadline lock. It chooses the longest period that fits into its
+-- lease twice, so the lease outlasts this period and the next. If a try is just testing the lock,
+-- the holder goes without it.
+-- [PUBLIC may execute]
+CREATE FUNCTION fence_internal.show_period(ns text, key text, lease_ms bigint)
+RETURNS boolean LANGUAGE sql
+RETURN pg_try_advisory_xact_lock(fence_internal.key_lock(ns, key)
+  # fence_internal.current_period(floor(ln(lease_ms / 30000::float8) / ln(4::float8))));
+
+-- Whether another session shows that it has the key, and is within its lease. False proves nothing.
+-- The scales are those of all valid leases, with the usual ones first. The tests take shared locks,
+-- so that two tries never take each other for a holder.
+-- [no search_path]
+CREATE FUNCTION fence_internal.has_recent_period(key_lock bigint)
+RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  scale float8;
+  period bigint;
+BEGIN
+  FOREACH scale IN ARRAY '{0, 1, -1, 2, 3, -2, 4, 5, -3, -4, -5}'::float8[] LOOP
+    period := fence_internal.current_period(scale);
+    IF fence_internal.is_claimed(key_lock # period)
+      OR fence_internal.is_claimed(key_lock # (period - 1))
+    THEN
+      RETURN true;
+    END IF;
+  END LOOP;
+  RETURN false;
+END $$;
+
 -- Raises the errors that do not depend on whether the key is free. Returns whether this transaction
 -- has taken the key, and owns it still. r is the key's record.
 -- [no search_path]
@@ -67,8 +104,9 @@ BEGIN
     EXIT WHEN done.result IS NOT NULL;
   END LOOP;
   BEGIN
-    RETURN CASE WHEN pg_catalog.pg_advisory_xact_lock_shared(fence_internal.deadline_lock(lease_ms))
-      IS NOT NULL THEN done.result END;
+    RETURN CASE WHEN fence_internal.show_period(namespace, key, lease_ms) IS NOT NULL
+      AND pg_catalog.pg_advisory_xact_lock_shared(fence_internal.deadline_lock(lease_ms))
+        IS NOT NULL THEN done.result END;
   EXCEPTION WHEN OTHERS THEN
     RAISE;
   END;
@@ -167,12 +205,18 @@ RETURNS fence_internal.outcome STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := ROW(namespace, key, 0::bigint, NULL::bytea);
   r fence_internal.record := fence_internal.read_record(me);
+  wanted bigint := fence_internal.key_lock(namespace, key);
   seen fence_internal.record;
 BEGIN
-  PERFORM fence_internal.require_call(invoker, 'fence.try_fence_lock(text, text, bigint)');
+  IF NOT fence_internal.may_call(invoker, 'fence.try_fence_lock(text, text, bigint)') THEN
+    PERFORM fence_internal.refuse_call('fence.try_fence_lock(text, text, bigint)');
+  END IF;
   IF fence_internal.check_lock(me, r, lease_ms, 0) THEN
     PERFORM fence_internal.admit(me, 'own');
     RETURN ROW(jsonb 'true', NULL::fence_internal.eviction[]);
+  ELSIF fence_internal.is_claimed(wanted) AND fence_internal.has_recent_period(wanted) THEN
+    PERFORM fence_internal.admit(me, 'own');
+    RETURN ROW(jsonb 'false', NULL::fence_internal.eviction[]);
   END IF;
   SELECT * INTO seen FROM fence_internal.record AS one
   WHERE (one.namespace, one.key) = (me.ns, me.key);
@@ -209,7 +253,8 @@ BEGIN
     RETURN done.result;
   END IF;
   BEGIN
-    RETURN pg_advisory_xact_lock_shared(fence_internal.deadline_lock(lease_ms)) IS NOT NULL;
+    RETURN fence_internal.show_period(namespace, key, lease_ms) IS NOT NULL
+      AND pg_advisory_xact_lock_shared(fence_internal.deadline_lock(lease_ms)) IS NOT NULL;
   EXCEPTION WHEN OTHERS THEN  -- see keep_lock
     RAISE;
   END;
