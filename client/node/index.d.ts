@@ -371,8 +371,9 @@ export interface Leader<Db = any> extends Handle {
 }
 
 /**
- * Owns any number of keys on two connections, or one on SQLite. It connects at its first call, and
- * keeps the process alive until it is closed. Losses and long waits go to its `logger`.
+ * Owns any number of keys. It opens two connections at its first call, or one on SQLite, and more
+ * while calls overlap. It keeps the process alive until it is closed. Losses and long waits go to
+ * its `logger`.
  */
 export class Session<Db extends Connection = Connection> {
   /**

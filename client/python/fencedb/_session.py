@@ -1,4 +1,4 @@
-"""Many keys on two connections."""
+"""Many keys on a few connections."""
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, overload
