@@ -22,6 +22,8 @@ class Further {
   #waiting = new Map();
   /** How many are being opened in the background, and from when that is allowed. */
   #growing = 0; #growsAt = 0;
+  /** Until then, a connection is closed after its use. */
+  #keepsAt = 0;
   /** Calls open no further connection while so many are in use. With 0, they use none. */
   mostForCalls;
   /** @type {NodeJS.Timeout | undefined} */
@@ -101,7 +103,7 @@ class Further {
   giveBack(connection) {
     this.#counted.delete(connection);
     // Only a limit says how many clients of the application's pool the session may keep.
-    const keeps = connection.db && !connection.inTransaction
+    const keeps = connection.db && !connection.inTransaction && now() >= this.#keepsAt
       && (this.limited || !connection.db.release);
     if (keeps) this.#idle.push(connection);
     else this.#discard(connection);
@@ -123,6 +125,13 @@ class Further {
     this.#all.delete(connection);
     connection.giveBack();
     connection.end();
+  }
+
+  /** Gives way to the renewals, whose login may have been refused because the server is full. */
+  giveWay() {
+    this.#keepsAt = now() + GROWTH_PAUSE;
+    this.#growsAt = Math.max(this.#growsAt, this.#keepsAt);
+    this.closeIdle();
   }
 
   closeIdle() { for (const connection of this.#idle) connection.close(); }

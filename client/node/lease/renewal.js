@@ -107,6 +107,7 @@ class Renewal {
       const broke = error instanceof ConnectionLost, atOnce = broke && !this.#broke;
       this.#broke = broke;
       if (atOnce && !this.#session.sqlite && !outage.ongoing) pool.closeIdle();
+      if (broke && !wasOpen) pool.further.giveWay();
       const renewed = began + renewalInterval(length);
       const left = due.filter((lease) => !lease.loss && lease.renewAt < renewed);
       // A connection may have been closed while idle, which is no outage if a new one works.

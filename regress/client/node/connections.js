@@ -32,6 +32,14 @@ test("only maxConnections lets a session keep more of a pool's clients", async (
   }
 });
 
+test("calls that overlap take no further client of the application's pool", async () => {
+  const pool = new Pool(), mine = new Session(() => pool.connect(), { lease });
+  await Promise.all(Array.from({ length: 20 }, () => mine.acquire('app', newKey(), () => {})));
+  assert.equal(pool.totalCount, 2);
+  await mine.close();
+  await pool.end();
+});
+
 test('a call of connect that has missed its deadline frees its place', async (t) => {
   let calls = 0;
   const mine = session(t, { lease: '12s', maxConnections: 3 },

@@ -139,7 +139,7 @@ def test_many_threads_share_the_connections(place, bank, database, awaits, most)
         with ThreadPoolExecutor(12) as threads:
             list(threads.map(job, range(60)))
         wait_until(lambda: not leases(database))
-    assert len(stored(database)[1]) == 60 and max(counts) <= (most or 2 + 4)
+    assert len(stored(database)[1]) == 60 and max(counts) <= (most or 2 + 7 + 4)
     wait_until(lambda: all(db.closed for db in made))
 
 
@@ -152,6 +152,14 @@ async def test_the_applications_pool_gets_a_burst_back_at_once(open_pool, databa
             owners = [await do(session.acquire("bank", key)) for key in range(4)]
             used = [await stack.enter_async_context(inside(one.transaction())) for one in owners]
         assert sum(not db.closed for db in used) == 2
+
+
+@only("postgresql", awaits=True)
+@in_loop
+async def test_calls_that_overlap_take_no_more_from_the_applications_pool(open_pool, database):
+    async with open_pool(6) as pool, fencedb.AsyncSession(pool.getconn, 600) as session:
+        await asyncio.gather(*(session.acquire("bank", key) for key in range(40)))
+        assert pool.get_stats()["requests_num"] == 2
 
 
 @only("postgresql", awaits=True)

@@ -1,4 +1,4 @@
-"""Callers with different keys in one session, and the further connections that they make it open."""
+"""Callers with different keys in one session, and the further connections that they need."""
 import itertools
 import time
 
@@ -114,6 +114,23 @@ def test_a_full_server_fails_no_call(behind_proxy):
     wait_until(lambda: overlap(a) and proxy("refused"))
 
     assert overlap(a) and "cannot use the database" not in a.said()
+
+
+@WITH_A_POOL
+def test_further_connections_give_way_if_the_renewals_cannot_log_in(stage, behind_proxy):
+    def backends_after_calls():
+        """The calls may fail, because Node starts no campaign that it could not renew."""
+        for call in [a.send(f"acquire {next(KEYS)} 0") for _ in range(3)]:
+            call.answer()
+        return len(stage.backends())
+
+    a, proxy = behind_proxy(lease=LEASE)
+    proxy("delay 100")
+    wait_until(lambda: backends_after_calls() > 2)
+    proxy("refuse 53300 sorry, too many clients already")
+    proxy("cut-before fence_renew")
+
+    wait_until(lambda: backends_after_calls() <= 1)
 
 
 @pytest.mark.long(but="python")

@@ -8,7 +8,7 @@ from pathlib import Path
 from client.scenes import cast
 from client.scenes.scene_stage import EVERYWHERE, ON_POSTGRESQL, Stage, holds_for, minimal, plays
 from program import LONGEST, wait_until
-from timing_vectors import FIXED
+from timing_vectors import FIXED, FURTHER
 
 ME = "poller"  # only a poll has the label in it
 SLOW_POLL = 0.49  # 500 ms, on a timer that may round
@@ -282,18 +282,15 @@ def test_a_free_key_does_not_wait_behind_polls(stage):
         rival(stage, key)
         a.send(f"acquire {key} -")
         a.await_line(key, "rival", ME)
-    a.proxy(f"hold {ME}")
+    for _ in range(FURTHER // 2):
+        a.proxy(f"hold {ME}")
     a.await_hold()
     before = a.polls()
     holds_for(0.6, lambda: a.polls() == before)  # every waiter is due by then
-    a.proxy("hold free-key")
-    free = a.queue("acquire free-key -")
-    a.proxy("free")
-    a.await_hold()
 
+    assert a.ask("acquire free-key -") == "1"
     assert a.polls() == before + 1
     a.proxy("free")
-    assert free.answer() == "1"
 
 
 @ON_POSTGRESQL

@@ -65,7 +65,7 @@ class Pool:
         self.sqlite = self.closed = False
         self.place = ""
         self.answered_at = 0.0
-        self.broke_at = self.grow_at = self.grow_for_calls_at = -math.inf
+        self.broke_at = self.grow_at = self.grow_for_calls_at = self.keep_at = -math.inf
         self.pause_after_break = growth_pause_after_break(lease)
         self.growing: Detached | None = None
         self.interrupted: set[Connection] = set()  # whose calls have ended before their statements
@@ -100,11 +100,20 @@ class Pool:
             if self.sqlite:
                 await self.dialer.open_file(connection)
             elif asked_at is None:
-                await self.dialer.open_for_renewals(connection, limit)
+                await self.open_for_renewals(connection, limit)
             else:
                 await self.dialer.open(connection, limit, give_up, asked_at)
             self.place = self.place or connection.place
             self.outage.host = connection.host
+
+    async def open_for_renewals(self, connection: Connection, limit: float) -> None:
+        """After a failure, the further connections give way, because the server may be full."""
+        try:
+            await self.dialer.open_for_renewals(connection, limit)
+        except ConnectionLost:
+            self.grow_at = self.keep_at = now() + GROWTH_PAUSE
+            await self.close_idle(self.slots.shared)
+            raise
 
     async def take(
             self, limit: float = 0, give_up: GiveUp = never, lend: bool = False,
@@ -255,6 +264,8 @@ class Pool:
         if self.sqlite:
             return not self.closed and connection is getattr(self.local, "connection", None)
         if connection not in self.slots.all():  # it has been replaced
+            return False
+        if now() < self.keep_at and connection in self.slots.shared:
             return False
         return not (is_pooled(connection) and connection in self.slots.spare
                     and self.slots.has_too_many_idle())
