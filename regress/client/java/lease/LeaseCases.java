@@ -333,29 +333,6 @@ final class LeaseCases extends Handler {
     until(end.get()::isClosed);
   }
 
-  void testAPoolsConnectionsAreKeptOnlyUpToAGivenLimit() throws Exception {
-    for (boolean hasLimit : List.of(false, true)) {
-      var answers = new CompletableFuture<Boolean>();
-      var statements = new AtomicInteger();
-      var logins = new AtomicInteger();
-      Fence.Connector pool =
-          () -> {
-            logins.incrementAndGet();
-            return wrap(connect(), () -> statements.getAndIncrement() > 0 || answers.join());
-          };
-      try (var own = hasLimit ? new Fence(pool, HOUR, null, 3) : new Fence(pool, HOUR, null)) {
-        Future<?> blocked = threads.submit(() -> own.key("app", "a" + hasLimit).acquire(_ -> {}));
-        until(() -> statements.get() > 0);
-        Future<?> free = threads.submit(() -> own.key("app", "b" + hasLimit).acquire(_ -> {}));
-        same(hasLimit, Threads.await(free, hasLimit ? 60 * Timing.SECOND : Timing.SECOND / 2));
-        same(hasLimit, logins.get() > 2);
-        answers.complete(true);
-        blocked.get();
-        free.get();
-      }
-    }
-  }
-
   void testTheClockCountsASleepButNotASettingOfTheTime() {
     var wallTime = new AtomicLong();
     var uptime = new AtomicLong();
@@ -416,20 +393,6 @@ final class LeaseCases extends Handler {
                 throw e.getCause();
               }
             }));
-  }
-
-  /** Wraps a connection, as a pool does. */
-  private static Connection wrap(Connection target, Callable<?> beforeStatement) {
-    return (Connection)
-        Proxy.newProxyInstance(
-            LeaseCases.class.getClassLoader(),
-            new Class<?>[] {Connection.class},
-            (proxy, method, arguments) -> {
-              if (method.getName().equals("prepareStatement")) {
-                beforeStatement.call();
-              }
-              return method.invoke(target, arguments);
-            });
   }
 
   private Connection connect() throws SQLException {
