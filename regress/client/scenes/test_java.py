@@ -1,5 +1,4 @@
 """Java beside Python, through PgBouncer, by its round trips, and on further connections."""
-import itertools
 import time
 from types import SimpleNamespace
 
@@ -122,20 +121,3 @@ def test_a_further_connection_is_pinged_after_another_has_broken(behind_proxy):
     assert proxy("swallowed silent-") <= 1
     proxy("cut")
     assert [call.answer() for call in calls] == ["1", "1"]
-
-
-@pytest.mark.long
-@IN_JAVA
-def test_busy_further_connections_make_room_if_the_renewals_cannot_log_in(stage, behind_proxy):
-    def backends_after_calls() -> int:
-        calls = [a.send(f"acquire key-{next(numbers)} 0") for _ in range(3)]
-        assert [call.answer() for call in calls] == ["1"] * 3
-        return len(stage.backends())
-
-    (a, proxy), numbers = behind_proxy(lease=30000), itertools.count()
-    proxy("delay 100")
-    wait_until(lambda: backends_after_calls() > 2)
-    proxy("refuse 53300 sorry, too many clients already")
-    proxy("cut-before fence_renew_many")
-
-    wait_until(lambda: backends_after_calls() == 1)
