@@ -61,6 +61,13 @@ def test_a_try_does_not_take_another_try_for_a_holder_within_its_lease(scene: An
     scene.wait_for_exit(holder.info.backend_pid)
 
 
+def test_a_holder_without_a_period_lock_is_spared_within_its_lease(scene: Any) -> None:
+    scene.ask("SELECT fence.fence_acquire('n', %s, %s)", scene.key, HOUR, by=(db := begin(scene)))
+    wait_until_idle_for(scene, db, 300)
+    assert try_lock(scene, session(scene)) is False
+    assert db.execute("COMMIT").statusmessage == "COMMIT"
+
+
 def test_a_free_key_is_not_skipped(scene: Any) -> None:
     hold(scene, "pg_advisory_xact_lock")
     assert try_lock(scene, session(scene))
