@@ -1,13 +1,16 @@
 """Server instructions: the SQL edition vs the last release, and locks vs plain SQL."""
 # The modules of bench/ have no annotations and are not on the path that mypy searches.
 # mypy: disable-error-code="import, misc"
+import itertools
 import json
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
 import bulk_cases
 import callgrind
+import psycopg
 from parts import acquire, campaigns, locks
 from parts.sql_edition import APP, SqlStage
 from pgserver import Server
@@ -16,7 +19,7 @@ from report import Report
 from sql_edition import released_script
 from stage import Stage
 from variants import CLAIM, OWNER, PAIR, batches, in_block
-from work import NAMESPACE, WRITER, Work, key_of
+from work import CONSTANTS, NAMESPACE, WRITER, Work, key_of, parse, uuid_of
 
 # These calls are so long that few repeats give a steady count.
 REPEATS = 10
@@ -65,7 +68,8 @@ CASES = {
     "evict": ("fence_evict", call(f"fence_evict({OWNER})")),
     "put": ("fenced_put", call(f"fenced_put({OWNER}, 'name', int8send({{idx}}))")),
     "read": ("oplog_read of one entry", call("oplog_read({namespace}, {key}, 0, NULL, 1)")),
-    "read_none": ("oplog_read that finds nothing", call("oplog_read({namespace}, {key}, 1000000)")),
+    "read_none": ("oplog_read that finds nothing",
+                  call(f"oplog_read({{namespace}}, {{key}}, {2**62})")),
     "keys": ("oplog_keys of one key", call("oplog_keys({namespace}, '', NULL, 1)")),
     "members": ("fence_candidates of four members",
                 call("fence_candidates WHERE namespace = 'fleet'")),
@@ -73,13 +77,15 @@ CASES = {
                  Work([UPDATE.format("fenced") + " WHERE id = 1"])),
     "bulk": ("bulk UPDATE of an unlisted column, per row",
              Work([bulk_cases.UPDATE.format(table="fenced")], entries=ROWS))}
+# How many rows each statement of these cases returns or changes. In the other cases it is one.
+SIZES = {"read_none": 0, "members": 4, "bulk": ROWS}
 HELD = f"""SELECT fence.fence_campaign('{NAMESPACE}', '{key_of(0, campaigns.HELD)}', '{WRITER}',
     3600000, 'leader')"""
 OWNED_TABLE = f"""CREATE TABLE owned(key text PRIMARY KEY, balance bigint);
     INSERT INTO owned VALUES ('{key_of(0)}', 0); GRANT ALL ON owned TO {APP};
     SELECT fence.fence_protect('owned', '{NAMESPACE}', '["key"]')"""
 MEMBERS = f"""SELECT fence.fence_campaign('fleet', 'member/' || i, '{WRITER}', 3600000)
-    FROM generate_series(1, 4) AS i"""
+    FROM generate_series(1, 4) AS i; SELECT fence.fence_grant_writer('{APP}', 'fleet')"""
 BULK_TABLE = f"""SET search_path = public, fence;
     CREATE TABLE fenced(id bigint PRIMARY KEY, owner bigint NOT NULL,
       balance bigint{bulk_cases.RUN_COLUMNS});
@@ -106,6 +112,8 @@ LOCKS = {
 TRIES = {"advisory": "pg_try_advisory_xact_lock({number})",
          "fence": "fence.try_fence_lock({namespace}, {key})"}
 
+HOLDERS = 100
+
 
 class ReleasedStage(SqlStage):
     def script(self) -> Path:
@@ -113,16 +121,40 @@ class ReleasedStage(SqlStage):
         return path
 
 
-def count(kind: type[SqlStage], names: Iterable[str] = CASES, change: str = "") -> dict[str, float]:
+def check_sizes(stage: Stage, names: Iterable[str]) -> None:
+    """Runs the cases once more, and fails if one of them has not done what its title says."""
+    cursor, idxs = psycopg.RawCursor(stage.connect()), itertools.count(next(stage.first_idxs))
+    for name in names:
+        work = CASES[name][1]
+        values = CONSTANTS | {"key": key_of(0, work.prefix), "uuid": uuid_of(0), "payload": b"x",
+                              "payloads": [b"x"] * work.batch}
+        for text, kinds in map(parse, work.statements):
+            values |= {"idx": next(idxs), "idxs": list(itertools.islice(idxs, work.batch))}
+            size = cursor.execute(text, [values[kind] for kind in kinds]).rowcount
+            if text not in ("BEGIN", "COMMIT") and size != SIZES.get(name, 1):
+                raise RuntimeError(f"the case {name} had a result of {size} rows: {text}")
+            if "fence.fence_acquire" in text:
+                [(owner, *_)] = cursor.fetchall()
+                values |= {"acquired": int(owner["epoch"]), "minted": owner["writer"]}
+
+
+def count_cases(stage: Stage, names: Collection[str]) -> dict[str, float]:
+    """Restarts the stage's server under callgrind."""
+    stage.server.stop()
+    stage.server.start(under=callgrind.command(stage.server))
+    counted: dict[str, float] = callgrind.by_driver(
+        stage, {name: CASES[name][1] for name in names}, REPEATS)
+    check_sizes(stage, names)
+    return counted
+
+
+def count(kind: type[SqlStage], names: Collection[str] = CASES,
+          change: str = "") -> dict[str, float]:
     """change: SQL that the installer runs first."""
     with Server(conf=callgrind.SETTINGS) as server, kind(server) as stage:
         stage.claim([key_of(0)])
         stage.sql(f"{HELD}; {MEMBERS}; {OWNED_TABLE}; {BULK_TABLE}; {change}")
-        server.stop()
-        server.start(under=callgrind.command(server))
-        works = {name: CASES[name][1] for name in names}
-        counted: dict[str, float] = callgrind.by_driver(stage, works, REPEATS)
-    return counted
+        return count_cases(stage, names)
 
 
 def count_locks(report: Report) -> None:
@@ -144,29 +176,42 @@ def count_locks(report: Report) -> None:
                   for name, (title, *_) in LOCKS.items()])
 
 
-def tries_of(stage: Stage, report: Report, edition: str) -> Iterator[list[object]]:
-    works = {name: in_transaction(text) for name, text in TRIES.items()}
-    probe = "SELECT " + ", ".join(TRIES.values()).format(
-        number=0, namespace=f"'{NAMESPACE}'", key=f"'{key_of(0)}'")
-    holder, other = stage.connect(), stage.connect()
+def hold(stage: Stage, number: int) -> Any:
+    """Returns a session whose transaction has both locks of the key with that number."""
+    holder = stage.connect()
     # The lease must outlast the count, or a try would evict the holder.
-    holder.execute("BEGIN; SELECT pg_advisory_xact_lock(0),"
-                   f" fence.fence_lock('{NAMESPACE}', '{key_of(0)}', 3600000)")
-    for case, wins in ("skip", False), ("win", True):
-        if wins:
-            holder.execute("COMMIT")
+    holder.execute(f"BEGIN; SELECT pg_advisory_xact_lock({number}),"
+                   f" fence.fence_lock('{NAMESPACE}', '{key_of(number)}', 86400000)")
+    return holder
+
+
+def tries_of(stage: Stage, report: Report, edition: str) -> Iterator[list[object]]:
+    def row(case: str, title: str, wins: bool) -> list[object]:
         plain, fence = callgrind.by_driver(stage, works, REPEATS).values()
         with other.transaction():
             results = other.execute(probe).fetchone()
         if results != (wins, wins):
-            raise RuntimeError(f"the tries that were counted as a {case} had another result")
-        yield [edition, case, plain, fence,
-               report.note(f"{edition}.try_{case}.instructions_ratio", fence / plain)]
+            raise RuntimeError(f"the tries that were counted as a {title} had another result")
+        return [edition, title, plain, report.note(f"{edition}.try_{case}.instructions", fence),
+                report.note(f"{edition}.try_{case}.instructions_ratio", fence / plain)]
+
+    works = {name: in_transaction(text) for name, text in TRIES.items()}
+    probe = "SELECT " + ", ".join(TRIES.values()).format(
+        number=0, namespace=f"'{NAMESPACE}'", key=f"'{key_of(0)}'")
+    other, holders = stage.connect(), [hold(stage, 0)]
+    yield row("skip", "skip with 1 holder", False)
+    with ThreadPoolExecutor(8) as threads:  # A new backend is slow under callgrind.
+        holders += threads.map(lambda number: hold(stage, number), range(1, HOLDERS))
+    yield row(f"skip{HOLDERS}", f"skip with {HOLDERS} holders", False)
+    for holder in holders:
+        holder.execute("COMMIT")
+        holder.close()
+    yield row("win", "win", True)
 
 
 def count_tries(report: Report) -> None:
-    with (Server(conf=callgrind.SETTINGS) as server, Stage(server) as extension,
-          SqlStage(server) as sql):
+    with (Server(conf=callgrind.SETTINGS | {"max_connections": HOLDERS + 50}) as server,
+          Stage(server) as extension, SqlStage(server) as sql):
         server.stop()
         server.start(under=callgrind.command(server))
         rows = [*tries_of(extension, report, "extension"), *tries_of(sql, report, "sql")]

@@ -9,7 +9,7 @@ from typing import Any
 
 import callgrind
 import released_build
-from parts.released import CASES, REPEATS
+from parts.released import CASES, count_cases
 from pgserver import Server
 from release import LAST
 from report import Report
@@ -26,10 +26,7 @@ ON_SQLITE = {"lock": "BEGIN; SELECT fence_lock('n', 'locked'); COMMIT",
 def on_postgresql(build: Path) -> dict[str, float]:
     with Server(build=build, conf=callgrind.SETTINGS) as server, Stage(server) as stage:
         stage.claim([key_of(0)])
-        server.stop()
-        server.start(under=callgrind.command(server))
-        counted: dict[str, float] = callgrind.by_driver(
-            stage, {name: CASES[name][1] for name in ON_SQLITE}, REPEATS)
+        counted: dict[str, float] = count_cases(stage, ON_SQLITE)
     return counted
 
 
@@ -40,11 +37,13 @@ def on_sqlite(build: Path) -> dict[str, float]:
             script = [f".load {build}/sqlite/fence", "PRAGMA journal_mode = WAL;",
                       f"SELECT fence_install(); SELECT oplog_metadata_upsert({OWNER});",
                       *(statement.format(idx) + ";" for idx in range(times))]
-            subprocess.run(["valgrind", "--quiet", "--tool=callgrind",
-                            "--callgrind-out-file=counts",
-                            "--toggle-collect=sqlite3_step", "sqlite3", "-bail", "file"],
-                           input="\n".join(script).encode(), stdout=subprocess.DEVNULL, cwd=folder,
-                           check=True)
+            printed = subprocess.check_output(
+                ["valgrind", "--quiet", "--tool=callgrind", "--callgrind-out-file=counts",
+                 "--toggle-collect=sqlite3_step", "sqlite3", "-bail", "file"],
+                input="\n".join(script).encode(), cwd=folder)
+            # The set-up prints three rows.
+            if (size := len(printed.splitlines()) - 3) != times:
+                raise RuntimeError(f"{times} calls had a result of {size} rows: {statement}")
             return int(callgrind.total(Path(folder, "counts")))
 
     return {name: (total(statement, 150) - total(statement, 50)) / 100
