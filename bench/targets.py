@@ -28,6 +28,8 @@ TARGETS = [
     ("… SQL edition", "campaigns.sql.hot.fence_lock_ratio", ">= 0.65"),
     ("a skip by try_fence_lock, instructions vs an advisory lock: extension",
      "extension.try_skip.instructions_ratio", "<= 1.5"),
+    ("… SQL edition, instructions with 1 holder", "sql.try_skip.instructions", "< 700000"),
+    ("… with 100 holders", "sql.try_skip100.instructions", "< 700000"),
     ("SQL edition: cores that 20 waiters use in fence_lock", "rush.sql.20.fence_lock.cores", "<= 0.05"),
     ("… 200 waiters", "rush.sql.200.fence_lock.cores", "<= 0.5"),
     ("SQLite: fenced_append from Python, CPU vs an INSERT", "sqlite.python.append.cpu_ratio", "<= 1.5"),
