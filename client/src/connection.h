@@ -63,6 +63,8 @@ class Connection {
   std::function<bool()> abandoned;
   // For log_cannot_evict, while run() waits.
   Logger log;
+  // When it was opened, or its last user finished.
+  Instant used_at = now();
 
  protected:
   // Leaves time for an answer that is on its way.

@@ -35,12 +35,16 @@ void require_sendable(const Statement& statement) {
 Pool::Loan::Loan(Pool* pool, const Terms& terms)
     : pool_(pool),
       timeout_(terms.timeout.value_or(pool->options.timeout)),
-      reserved_(terms.reserved) {
+      reserved_(terms.reserved),
+      renews_(terms.renews) {
   pool->require_no_transaction();
   pool->open(terms);
-  do {
-    connection_ = take_idle();
-  } while (connection_ && !connection_->is_sound());
+  if (reserved_ != nullptr) {
+    connection_ = std::move(*reserved_);
+  }
+  if (!connection_ || !connection_->is_sound()) {
+    connection_ = pool->idle.take();
+  }
   if (!connection_) {
     connection_ = pool->connect(now() + terms.connect_timeout.value_or(timeout_));
   }
@@ -58,7 +62,7 @@ std::vector<Result> Pool::Loan::run(const std::vector<Statement>& statements, Ef
   if (!connection_) {
     throw ConnectionError("the transaction was rolled back, because its key is no longer owned");
   }
-  if (reserved_ == nullptr && !connection_->in_transaction()) {
+  if (!renews_ && !connection_->in_transaction()) {
     end_stranded();
   }
   return send(statements, effect, timeout);
@@ -90,7 +94,7 @@ std::vector<Result> Pool::Loan::send(const std::vector<Statement>& statements, E
 // SQLite's write lock has no queue: a writer that comes back at once would always get it.
 std::vector<Result> Pool::Loan::run_renewals_first(const std::vector<Statement>& statements,
                                                    Effect effect, Instant deadline) {
-  if (reserved_ != nullptr) {
+  if (renews_) {
     ++pool_->renewing_;
     const std::shared_ptr<void> done(nullptr, [this](void* /*none*/) { --pool_->renewing_; });
     return connection_->run(statements, effect, deadline);
@@ -129,19 +133,6 @@ bool Pool::Loan::terminate(const ServerTransaction& transaction) {
   }
 }
 
-std::unique_ptr<Connection> Pool::Loan::take_idle() {
-  if (reserved_ != nullptr && *reserved_) {
-    return std::move(*reserved_);
-  }
-  const std::lock_guard lock(pool_->mutex_);
-  if (pool_->idle_.empty()) {
-    return nullptr;
-  }
-  std::unique_ptr<Connection> newest = std::move(pool_->idle_.back());
-  pool_->idle_.pop_back();
-  return newest;
-}
-
 void Pool::Loan::give_back() {
   if (pool_->inherited()) {
     [[maybe_unused]] const Connection* the_parents = connection_.release();
@@ -156,14 +147,15 @@ void Pool::Loan::give_back() {
   const bool sound = connection_->is_sound() &&
                      (!connection_->in_transaction() || run_reported(roll_back, nullptr));
   if (!sound) {
-    pool_->drop_idle();
+    pool_->idle.drop();
   }
   connection_->abandoned = nullptr;
   connection_->log = nullptr;
+  connection_->used_at = now();
   if (sound && reserved_ != nullptr) {
     *reserved_ = std::move(connection_);
   } else if (sound) {
-    pool_->take_back(std::move(connection_));
+    pool_->idle.add(std::move(connection_));
   } else {
     discard();
   }

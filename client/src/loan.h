@@ -28,13 +28,13 @@ class Pool::Loan {
                                          Instant deadline);
   void end_stranded();
   bool terminate(const ServerTransaction& transaction);
-  std::unique_ptr<Connection> take_idle();
   void give_back();
   void trace(Trace when, const std::vector<Statement>& statements) const;
 
   Pool* pool_;
   Duration timeout_;
   std::unique_ptr<Connection>* reserved_;
+  bool renews_;
   std::unique_ptr<Connection> connection_;
 };
 

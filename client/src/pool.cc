@@ -14,8 +14,6 @@ inline namespace client {
 
 namespace {
 
-constexpr size_t most_idle = 8;
-
 // Both together name a transaction, also behind a pooler and after a restart or failover.
 constexpr const char* identify_transaction =
     "SELECT pg_catalog.pg_backend_pid(), pg_catalog.transaction_timestamp()";
@@ -51,7 +49,10 @@ bool begins_with_namespace(const Statement& statement) {
 class Pool::OpenTransaction final : public Transaction {
  public:
   OpenTransaction(Pool* pool, const std::optional<Statement>& assertion, const Terms& terms)
-      : pool_(pool), loan_(pool, terms), breaker_(terms.breaker) {
+      : pool_(pool),
+        loan_(pool, terms),
+        breaker_(terms.breaker),
+        on_broken_off_(terms.on_broken_off) {
     // A transaction that begins by reading could be refused the write lock for good (517).
     std::vector<Statement> begin = {
         {pool->engine == Engine::sqlite ? "BEGIN IMMEDIATE" : "BEGIN", {}}};
@@ -104,7 +105,12 @@ class Pool::OpenTransaction final : public Transaction {
   // The child of a fork() must not touch the breaker's mutex.
   void arm() {
     if (breaker_ != nullptr && !pool_->inherited()) {
-      breaker_->arm([this] { run_reported([this] { loan_.discard(); }, nullptr); });
+      breaker_->arm([this] {
+        run_reported([this] { loan_.discard(); }, nullptr);
+        if (on_broken_off_) {
+          on_broken_off_();
+        }
+      });
     }
   }
 
@@ -139,6 +145,7 @@ class Pool::OpenTransaction final : public Transaction {
   Pool* pool_;
   Loan loan_;
   Breaker* breaker_;
+  std::function<void()> on_broken_off_;
   Awaited holds_locks_;
   std::optional<Error> failure_;
 };
@@ -265,13 +272,6 @@ void Pool::transact(const std::optional<Statement>& assertion, const Work& work,
 
 void Pool::reserve(const Terms& terms) { const Loan loan(this, terms); }
 
-void Pool::take_back(std::unique_ptr<Connection> connection) {
-  const std::lock_guard lock(mutex_);
-  if (connection && idle_.size() < most_idle) {
-    idle_.push_back(std::move(connection));
-  }
-}
-
 std::unique_ptr<Connection> Pool::connect(Instant deadline) {
   const auto to_engine = engine == Engine::postgresql ? connect_postgresql : connect_sqlite;
   try {
@@ -287,11 +287,6 @@ std::unique_ptr<Connection> Pool::connect(Instant deadline) {
 std::string Pool::host() {
   const std::lock_guard lock(mutex_);
   return host_;
-}
-
-void Pool::drop_idle() {
-  const std::lock_guard lock(mutex_);
-  idle_.clear();
 }
 
 bool Pool::has_stranded() {

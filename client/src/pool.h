@@ -12,6 +12,7 @@
 
 #include "client/src/breaker.h"
 #include "client/src/connection.h"
+#include "client/src/idle.h"
 #include "client/src/lease/release_queue.h"
 #include "client/src/open_logs.h"
 #include "client/src/process.h"
@@ -27,14 +28,18 @@ struct Terms {
   // Instead of that of the options. In transact(), only for BEGIN and ROLLBACK.
   std::optional<Duration> timeout = std::nullopt;
   std::function<bool()> abandoned = nullptr;  // see Connection
-  // Where a connection for renewals is kept between calls, instead of in the pool. On SQLite,
-  // the pool's other writers let such a call go first.
+  // Where the connection is kept before and after the call, instead of in the pool. It is left
+  // empty if the connection fails.
   std::unique_ptr<Connection>* reserved = nullptr;
   // In transact(): is given the answer to the assertion.
   std::function<void(const Value&)> on_asserted = nullptr;
   Logger log = nullptr;                                    // see Connection
   Breaker* breaker = nullptr;                              // of transact()
   std::optional<Duration> connect_timeout = std::nullopt;  // instead of timeout
+  // On SQLite, the pool's other writers let such a call go first.
+  bool renews = false;
+  // Called by any thread when the breaker has closed the connection.
+  std::function<void()> on_broken_off = nullptr;
 };
 
 class Pool : public ProcessLocal {
@@ -48,6 +53,7 @@ class Pool : public ProcessLocal {
   const Fencing fencing;
   const Options options;
   const std::string writer = random_uuid();
+  IdleConnections idle{engine};
   OpenLogs logs;
   ReleaseQueue release_queue;
   std::atomic<bool> is_distributed = false;  // Citus forwards only plain calls.
@@ -82,17 +88,13 @@ class Pool : public ProcessLocal {
   // Whether such a transaction waits for that statement.
   bool has_stranded();
 
-  // Makes sure that Terms::reserved holds a connection; and returns that one to the pool.
+  // Makes sure that Terms::reserved holds a connection.
   void reserve(const Terms& terms);
-  void take_back(std::unique_ptr<Connection> connection);
 
   // One that is not pooled.
   std::unique_ptr<Connection> connect(Instant deadline);
   // That of the last connection that was made.
   std::string host();
-
-  // After one connection has failed: the others lead to the same server, and would each fail once.
-  void drop_idle();
 
   // How long a keeper waits for an answer: a silent connection must not cost the lease.
   Duration timeout_within(Duration lease) const;
@@ -112,10 +114,9 @@ class Pool : public ProcessLocal {
   std::recursive_mutex opening_mutex_;
   Opening opening_;  // null while it runs, and once it has succeeded
   std::atomic<bool> is_open_ = false;
-  std::atomic<int> renewing_ = 0;               // calls on reserved connections to SQLite
+  std::atomic<int> renewing_ = 0;               // renewals under way on SQLite
   std::atomic<bool> states_isolation_ = false;  // the default level has been refused
   std::mutex mutex_;
-  std::vector<std::unique_ptr<Connection>> idle_;
   std::set<ServerTransaction> stranded_;
   std::string host_;
 };

@@ -89,7 +89,7 @@ def java(timers, folder):
     (java, {"eager_poll_pause", "eager_wait", "longest_job_pause"}),
     (python, []), (node, []), (golang, ["longest_job_pause", *OF_OWN_POOL]),
     (cpp, ["connect_pause", "hanging_connect_pause", "commit_deadline", "term_interval",
-           "fleet_interval", "longest_job_pause", *OF_OWN_POOL])])
+           "fleet_interval", "longest_job_pause", "wait_overrun"])])
 def test_the_vectors(client, lacks, tmp_path):
     expected = {(name, argument): ms for name, argument, ms in TIMERS if name not in lacks}
     batch, *values = client(list(expected), tmp_path)

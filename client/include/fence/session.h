@@ -1,4 +1,4 @@
-// Any number of owned keys on two connections and three threads, and jobs that run once.
+// Any number of owned keys on a few connections, and jobs that run once.
 #ifndef FENCE_SESSION_H
 #define FENCE_SESSION_H
 
@@ -114,9 +114,13 @@ inline int64_t tick_of(std::chrono::system_clock::time_point time) {
   return std::chrono::floor<std::chrono::seconds>(time.time_since_epoch()).count();
 }
 
-// Owns any number of keys, on two connections and three threads. One connection only renews, with
-// one statement for all keys that are due. The other makes the short calls: campaigns, appends and
-// releases. Owner::transact borrows a connection of the Database.
+// Owns any number of keys. With one caller it uses two connections and three threads. One
+// connection only renews, with one statement for all keys that are due. The other makes the short
+// calls: campaigns, appends and releases. Owner::transact borrows a connection of the Database.
+//
+// On PostgreSQL, the calls of several threads run at the same time. While calls wait, the session
+// opens up to seven further connections in the background. If such a login fails, the calls share
+// the connections that are open.
 class Session {
  public:
   // Opens the connection for renewals, unless the Database has never connected. Throws
@@ -128,6 +132,12 @@ class Session {
   // Duration::max(), means no limit. With a limit, any loss or release also ends the key's open
   // transact().
   Session(const Database& database, SessionOptions options, std::optional<Duration> max_stall);
+  // The same, with a limit on the PostgreSQL connections that the session uses at one time: for
+  // renewals, calls and Owner::transact together. It must be at least 3. None means up to nine, and
+  // one more for each open transaction. With a limit, transact() waits for a connection as long as
+  // its key is owned, and any loss or release ends the key's open transact(). SQLite ignores it.
+  Session(const Database& database, SessionOptions options, std::optional<Duration> max_stall,
+          std::optional<int> max_connections);
   Session(Session&&) noexcept = default;
   // Closes the session that this object had before.
   Session& operator=(Session&& other) noexcept;
@@ -188,7 +198,8 @@ class Session {
   void log_skips() const;
 
   // Ends all waits with Cancelled, releases all keys, and waits for the session's threads. Failures
-  // go to on_error, and those leases expire by themselves. The destructor calls it.
+  // go to on_error, and those leases expire by themselves. It waits up to 2 s for further
+  // connections that are still being opened. The destructor calls it.
   void close() const;
 
  private:

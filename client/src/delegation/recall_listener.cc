@@ -26,7 +26,7 @@ void RecallListener::check_connection() {
     due_ = now() + between_attempts;
   } else {
     connection_.reset();
-    pool_->drop_idle();
+    pool_->idle.drop();
   }
 }
 

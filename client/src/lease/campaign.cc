@@ -11,8 +11,6 @@ inline namespace client {
 
 namespace {
 
-constexpr Duration long_wait{5000};
-
 // The owners that this thread has acquired, by key.
 class Acquired {
  public:
@@ -323,7 +321,8 @@ Owner Campaign::claim(int64_t epoch) {
 std::shared_ptr<OwnerState> Campaign::make_owner(int64_t epoch, int64_t last_idx, bool evicted) {
   const auto log = make_local<LogState>(session_->pool, ns_, key_, epoch, place().writer);
   log->set_acquired(last_idx, evicted, session_->channel);
-  if (session_->max_stall != Duration::max()) {
+  // Under max_connections, work that hangs must not keep its connection from other keys.
+  if (session_->max_stall != Duration::max() || session_->channel->further.counts_transactions) {
     log->end_transaction_at_latch();
   }
   place().undo = log->call("fence_release");
@@ -389,7 +388,9 @@ Result Campaign::run(const Statement& statement, Effect effect) {
   // A campaign that is merely slow could otherwise arrive after its resignation.
   const Instant earliest_abandon = now() + Duration(2000);
   const auto abandoned = [&] { return now() >= earliest_abandon && is_cancelled(); };
-  return session_->channel->run_all({statement}, effect, abandoned).at(0);
+  return session_->channel
+      ->run_all({statement}, effect, {series_of(place().writer, key_)}, abandoned)
+      .at(0);
 }
 
 bool Campaign::is_cancelled() const {

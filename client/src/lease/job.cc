@@ -16,7 +16,8 @@ Statement finish_call(const OwnerState& owner, const std::optional<std::string>&
 bool finish_alone(const OwnerState& owner, const std::optional<std::string>& steps) {
   try {
     const std::vector<Result> results =
-        owner.session->channel->run_all({finish_call(owner, steps)}, Effect::commits, nullptr);
+        owner.session->channel->run_all({finish_call(owner, steps)}, Effect::commits,
+                                        {series_of(owner.log->writer, owner.log->key)}, nullptr);
     return results.at(0).value().integer() != 0;
   } catch (const Refused& refusal) {
     owner.log->set_latch(refusal);

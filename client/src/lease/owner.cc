@@ -24,7 +24,8 @@ std::optional<Owner> take_alone(const Database& database, const std::string& ns,
   AcquireOptions acquiring;
   acquiring.wait = wait;
   acquiring.on_lost = std::move(options.on_lost);
-  const auto session = SessionState::open(database, std::move(alone), max_stall, true);
+  const auto session =
+      SessionState::open(database, std::move(alone), max_stall, std::nullopt, true);
   try {
     if (std::optional<Owner> owner = std::invoke(take, Campaign(session, ns, key, acquiring))) {
       return owner;

@@ -13,7 +13,7 @@ std::optional<Release> OwnerState::stop() {
     return std::nullopt;
   }
   // A renewal may be under way.
-  return Release{log->call("fence_release"), now() + session->options.lease};
+  return Release{log->call("fence_release"), log->writer, now() + session->options.lease};
 }
 
 bool OwnerState::release() {
@@ -32,11 +32,11 @@ Campaign::~Campaign() {
 }
 
 void Campaign::resign() {
-  if (const std::optional<Statement> undo = std::exchange(place(), {}).undo) {
+  if (const PlaceInLine left = std::exchange(place(), {}); left.undo) {
     const Duration lasts = std::max(session_->options.lease, Duration(place_lasts_ms));
     run_reported(
         [&] {
-          session_->send_releases({{*undo, now() + lasts}});
+          session_->send_releases({{*left.undo, left.writer, now() + lasts}});
         },
         session_->options.on_error);
   }
@@ -45,16 +45,17 @@ void Campaign::resign() {
 std::vector<Result> SessionState::send_releases(const std::vector<Release>& releases,
                                                 const std::function<bool()>& abandoned) {
   std::vector<Statement> statements;
-  statements.reserve(releases.size());
+  std::vector<Series> series;
   for (const Release& release : releases) {
     statements.push_back(release.statement);
+    series.push_back(series_of(release.writer, release.statement.values.at(1).text()));
   }
   // A wait for SQLite's lock may take longer, and so may an attempt that nothing will repeat.
   const Duration longer = pool->timeout_within(options.lease / 2);
   const Duration on_server = closed_ ? std::max(release_deadline, longer) : release_deadline;
   try {
     std::vector<Result> results =
-        channel->run_all(statements, Effect::commits, abandoned,
+        channel->run_all(statements, Effect::commits, std::move(series), abandoned,
                          pool->engine == Engine::sqlite ? longer : on_server);
     for (const Statement& sent : statements) {
       waiters.wake({sent.values.at(0).text(), sent.values.at(1).text()});

@@ -13,7 +13,8 @@ inline namespace client {
 
 struct Release {
   Statement statement;  // its first two values are the namespace and the key
-  Instant expiry;       // of the lease or the place in line, after which it is needless
+  std::string writer;
+  Instant expiry;  // of the lease or the place in line, after which it is needless
 };
 
 class ReleaseQueue {

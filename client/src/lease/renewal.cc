@@ -61,7 +61,7 @@ void SessionState::renew_keys() {
     pause = settled || (was_answered && !answered) ? Duration(0) : renewal_pause(options.lease);
   }
   const std::lock_guard lock(renewing_);
-  pool->take_back(std::move(connection_));
+  run_reported([this] { pool->idle.add(std::move(connection_)); }, nullptr);
 }
 
 // Keys that are nearly due come along, so that they stay together from then on.
@@ -141,8 +141,9 @@ bool SessionState::renew(const Owners& due) {
 
 Value SessionState::send_renewal(const Statement& statement) {
   const std::lock_guard lock(renewing_);
-  const Terms terms{std::min(renewal_deadline(options.lease), pool->options.timeout),
-                    [this] { return is_closed(); }, &connection_, nullptr, channel->log};
+  Terms terms{std::min(renewal_deadline(options.lease), pool->options.timeout),
+              [this] { return is_closed(); }, &connection_, nullptr, channel->log};
+  terms.renews = true;
   return pool->run_all({statement}, Effect::commits, terms).at(0).value();
 }
 

@@ -11,7 +11,11 @@ Session::Session(const Database& database, SessionOptions options)
 
 Session::Session(const Database& database, SessionOptions options,
                  std::optional<Duration> max_stall)
-    : state_(SessionState::open(database, std::move(options), max_stall, false)) {}
+    : Session(database, std::move(options), max_stall, std::nullopt) {}
+
+Session::Session(const Database& database, SessionOptions options,
+                 std::optional<Duration> max_stall, std::optional<int> max_connections)
+    : state_(SessionState::open(database, std::move(options), max_stall, max_connections, false)) {}
 
 Session& Session::operator=(Session&& other) noexcept {
   Session taken(std::move(other));

@@ -21,10 +21,25 @@ std::string host_and_pid() {
   return host + (":" + std::to_string(getpid()));
 }
 
+// On SQLite, a further connection would only wait for the lock of the first.
+Further further_for(const Pool& pool, std::optional<int> max_connections, bool for_one_key) {
+  if (max_connections && *max_connections < 3) {
+    local_error(Code::out_of_range,
+                "max_connections must be at least 3: for renewals, for calls and for a transaction")
+        .raise();
+  }
+  if (for_one_key || pool.engine == Engine::sqlite) {
+    return {};
+  }
+  return max_connections ? Further{static_cast<size_t>(*max_connections - 2), true}
+                         : Further{further_connections, false};
+}
+
 }  // namespace
 
 std::shared_ptr<SessionState> SessionState::open(const Database& database, SessionOptions options,
                                                  std::optional<Duration> max_stall,
+                                                 std::optional<int> max_connections,
                                                  bool for_one_key) {
   const std::shared_ptr<Pool> pool = Access::pool(database);
   pool->require_fencing(for_one_key ? "an Owner" : "a Session");
@@ -44,8 +59,9 @@ std::shared_ptr<SessionState> SessionState::open(const Database& database, Sessi
     local_error(Code::out_of_range, "label must be at most 255 bytes of UTF-8, without NUL")
         .raise();
   }
-  auto session = make_local<SessionState>(pool, std::move(options),
-                                          max_stall.value_or(Duration::max()), for_one_key);
+  auto session =
+      make_local<SessionState>(pool, std::move(options), max_stall.value_or(Duration::max()),
+                               further_for(*pool, max_connections, for_one_key), for_one_key);
   try {
     if (!for_one_key && pool->is_open()) {  // else its campaign does it, with retries
       session->prepare();
@@ -61,14 +77,16 @@ std::shared_ptr<SessionState> SessionState::open(const Database& database, Sessi
 }
 
 SessionState::SessionState(std::shared_ptr<Pool> in_pool, SessionOptions with_options,
-                           Duration with_max_stall, bool is_for_one_key)
+                           Duration with_max_stall, Further further, bool is_for_one_key)
     : pool(std::move(in_pool)),
       options(std::move(with_options)),
       max_stall(with_max_stall),
       for_one_key(is_for_one_key),
       // The log of a lone Owner's session may discard its lines.
-      channel(std::make_shared<Channel>(pool, options.lease, for_one_key ? nullptr : options.log)),
-      outage(options.label) {}
+      channel(std::make_shared<Channel>(pool, options.lease, further,
+                                        for_one_key ? nullptr : options.log)),
+      outage(options.label),
+      waiters(std::max<size_t>(further.most / 2, 1)) {}
 
 bool SessionState::adopt(const std::shared_ptr<OwnerState>& owner) {
   {
@@ -105,6 +123,7 @@ void SessionState::close() {
   if (!for_one_key) {
     run_reported([this] { send_queued_releases(); }, options.on_error);
   }
+  channel->close();
 }
 
 void SessionState::change(const std::function<void()>& what) {

@@ -16,9 +16,10 @@ class SessionState : public ProcessLocal {
  public:
   // for_one_key: it belongs to one Owner, and ends with that owner's release.
   static std::shared_ptr<SessionState> open(const Database& database, SessionOptions options,
-                                            std::optional<Duration> max_stall, bool for_one_key);
+                                            std::optional<Duration> max_stall,
+                                            std::optional<int> max_connections, bool for_one_key);
   SessionState(std::shared_ptr<Pool> in_pool, SessionOptions with_options, Duration with_max_stall,
-               bool is_for_one_key);
+               Further further, bool is_for_one_key);
 
   const std::shared_ptr<Pool> pool;
   const SessionOptions options;

@@ -17,6 +17,13 @@ constexpr Duration release_pause{200};
 constexpr Duration longest_poll_pause{500};
 constexpr Duration eager_poll_pause{100};  // for each key that the session waits for
 constexpr Duration eager_wait{5000};
+constexpr Duration long_wait{5000};  // after which a wait is logged
+
+constexpr size_t further_connections = 7;  // for calls, unless max_connections is set
+constexpr Duration idle_limit{5000};
+constexpr Duration ping_after{10000};
+constexpr Duration ping_deadline{1000};
+constexpr Duration growth_pause{5000};
 
 // These two count from when the last successful renewal was sent.
 constexpr Duration renewal_interval(Duration lease) { return lease / 3; }
@@ -28,6 +35,8 @@ constexpr Duration renewal_pause(Duration lease) { return std::min(lease / 20, D
 constexpr Duration call_deadline(Duration lease) {
   return std::clamp(lease * 2 / 5, Duration(5000), Duration(30000));
 }
+
+constexpr Duration growth_pause_after_break(Duration lease) { return 2 * call_deadline(lease); }
 
 // Logins that are refused for this long end a wait: some programs get a new password only by a
 // restart.

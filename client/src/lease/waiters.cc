@@ -1,5 +1,7 @@
 #include "client/src/lease/waiters.h"
 
+#include <ranges>
+
 #include "client/src/lease/timing.h"
 
 namespace fence {
@@ -44,7 +46,7 @@ bool Waiter::leave() {
   if (queue_->waiters.empty()) {  // it has not joined
     return true;
   }
-  step_out(&queue_->waiters);
+  step_out(&queue_->waiters, 1);
   if (!queue_->waiters.empty()) {
     return false;
   }
@@ -93,11 +95,14 @@ void Waiter::sleep_until(Instant end) {
 std::shared_ptr<void> Waiter::await_turn(Instant end) {
   std::shared_ptr<void> turn(this, [](Waiter* waiter) {
     const std::lock_guard lock(waiter->all_->mutex_);
-    waiter->step_out(&waiter->all_->turns_);
+    waiter->step_out(&waiter->all_->turns_, waiter->all_->most_polls_);
   });
   std::unique_lock lock(all_->mutex_);
   all_->turns_.push_back(this);
-  await(lock, end, [this] { return all_->turns_.front() == this || woken_; });
+  await(lock, end, [this] {
+    return woken_ ||
+           std::ranges::count(all_->turns_ | std::views::take(all_->most_polls_), this) > 0;
+  });
   if (std::exchange(woken_, false)) {
     candidacy().place.moved = now();  // the line is about to move
   }
@@ -112,10 +117,10 @@ void Waiter::await(std::unique_lock<std::mutex>& lock, Instant end,
   }
 }
 
-void Waiter::step_out(std::list<Waiter*>* line) {
+void Waiter::step_out(std::list<Waiter*>* line, size_t served) {
   line->remove(this);
-  if (!line->empty()) {
-    line->front()->changed_.notify_one();
+  for (Waiter* next : *line | std::views::take(served)) {
+    next->changed_.notify_one();
   }
 }
 

@@ -45,6 +45,9 @@ class Waiter;
 
 class Waiters {
  public:
+  // most_polls: how many polls may have their turn at the same time.
+  explicit Waiters(size_t most_polls) : most_polls_(most_polls) {}
+
   // The session has begun or ceased to own the key.
   void note_owned(const KeyName& key);
   void note_ended(const KeyName& key);
@@ -60,6 +63,7 @@ class Waiters {
   };
   using TickAndInterval = std::pair<std::optional<int64_t>, std::optional<Duration>>;
 
+  const size_t most_polls_;
   std::mutex mutex_;  // also guards each Waiter
   std::map<KeyName, std::map<TickAndInterval, std::shared_ptr<Queue>>> queues_;
   std::multiset<KeyName> owned_;
@@ -88,7 +92,7 @@ class Waiter {
   Duration poll_pause(bool eager) const;
   // A release ends it, also one since the last poll began.
   void sleep_until(Instant end);
-  // Polls after a call's first go one at a time, so that other calls wait for at most one of them.
+  // Polls after a call's first take turns, so that they leave connections for other calls.
   // The turn lasts as long as the result. A poll that may be the call's last needs
   // none: the one after a release, or at `end`.
   std::shared_ptr<void> await_turn(Instant end);
@@ -96,8 +100,8 @@ class Waiter {
  private:
   friend class Waiters;
   void await(std::unique_lock<std::mutex>& lock, Instant end, const std::function<bool()>& holds);
-  // Needs the mutex.
-  void step_out(std::list<Waiter*>* line);
+  // Needs the mutex. Wakes the first `served` of those that remain.
+  void step_out(std::list<Waiter*>* line, size_t served);
 
   Waiters* const all_;
   const KeyName key_;

@@ -22,42 +22,141 @@ Duration time_to_send(const std::vector<Statement>& statements) {
 
 }  // namespace
 
-// A place in the line, for as long as this exists.
+// A place in the line, and then the use of a connection, for as long as this exists.
 class Channel::Turn {
  public:
-  explicit Turn(Channel* channel) : channel_(channel) {
+  enum class Use { call, transaction };
+
+  Turn(Channel* channel, Use use, std::vector<Series> series)
+      : channel_(channel), is_call_(use == Use::call), series_(std::move(series)) {
     const std::lock_guard lock(channel->mutex_);
-    place_ = channel->line_.emplace(channel->line_.end());
+    channel->line_.push_back(this);
   }
   Turn(const Turn&) = delete;
+  ~Turn() { leave(); }
 
-  ~Turn() {
-    const std::lock_guard lock(channel_->mutex_);
-    channel_->line_.erase(place_);
-    if (!channel_->line_.empty()) {
-      channel_->line_.front().notify_one();
+  // Returns when the turn has come. `waiting` is called between naps, and may throw.
+  void await(const std::function<void()>& waiting) {
+    for (;;) {
+      while (!comes_within(Duration(250))) {
+        waiting();
+      }
+      if (!connection || answers()) {
+        return;
+      }
+      connection.reset();
+      channel_->pool_->idle.drop();
+      const std::lock_guard lock(channel_->mutex_);
+      vacate();
+      channel_->line_.push_front(this);
     }
   }
 
-  bool comes_within(Duration time) const {
-    std::unique_lock lock(channel_->mutex_);
-    return place_->wait_for(lock, time, [this] { return place_ == channel_->line_.begin(); });
+  // For a call, after await(): makes sure that it has a connection.
+  void connect(const Terms& terms) {
+    if (!connection) {
+      channel_->pool_->reserve(terms);
+      const std::lock_guard lock(channel_->mutex_);
+      channel_->connecting_ = connects_ = false;
+      channel_->serve();
+    }
+    has_connected_ = true;
   }
 
+  // True unless the line already has a long wait, so that a backlog is logged once.
+  bool note_long_wait() {
+    const std::lock_guard lock(channel_->mutex_);
+    const bool is_news = std::ranges::none_of(channel_->line_, &Turn::waits_long_);
+    return !std::exchange(waits_long_, true) && is_news;
+  }
+
+  // May be repeated. The child of a fork() must not touch the mutex.
+  void leave() noexcept {
+    if (channel_->pool_->inherited()) {
+      return;
+    }
+    const std::lock_guard lock(channel_->mutex_);
+    // Each call that hangs may leave a backend behind, as it does without a synchronous standby.
+    if (has_connected_ && !connection) {
+      channel_->pause_growth(growth_pause_after_break(channel_->lease_));
+    }
+    run_reported([this] { channel_->pool_->idle.add(std::move(connection)); }, nullptr);
+    has_come_ ? vacate() : void(channel_->line_.remove(this));
+    channel_->serve();
+  }
+
+  // The following need the mutex.
+  bool is_call() const { return is_call_; }
+
+  bool would_overtake() const {
+    return std::ranges::any_of(channel_->sending_, [this](const Turn* other) {
+      return std::ranges::find_first_of(series_, other->series_) != series_.end();
+    });
+  }
+
+  // Moves it from the line, in which it is at `place`.
+  void admit(std::list<Turn*>::iterator place, std::unique_ptr<Connection> idle) {
+    std::list<Turn*>& users = is_call_ ? channel_->sending_ : channel_->transacting_;
+    users.splice(users.end(), channel_->line_, place);
+    connection = std::move(idle);
+    if (is_call_ && !connection) {
+      channel_->connecting_ = connects_ = true;
+    }
+    has_come_ = true;
+    came_.notify_one();
+  }
+
+  std::unique_ptr<Connection> connection;  // for Terms::reserved
+
  private:
-  Channel* channel_;
-  std::list<std::condition_variable>::iterator place_;
+  bool comes_within(Duration time) {
+    std::unique_lock lock(channel_->mutex_);
+    channel_->serve();  // A pause may have ended, or another user of the pool may have finished.
+    return came_.wait_for(lock, time, [this] { return has_come_; });
+  }
+
+  // A firewall may have dropped an idle connection, and a call would wait for its whole deadline.
+  bool answers() const {
+    const Pool& pool = *channel_->pool_;
+    const auto ping = [&] {
+      const Instant deadline = now() + std::min(ping_deadline, pool.options.timeout);
+      connection->run({{"SELECT 1", {}}}, Effect::none, deadline);
+    };
+    return pool.engine == Engine::sqlite || now() < connection->used_at + ping_after ||
+           run_reported(ping, nullptr);
+  }
+
+  // Needs the mutex.
+  void vacate() {
+    (is_call_ ? channel_->sending_ : channel_->transacting_).remove(this);
+    if (std::exchange(connects_, false)) {
+      channel_->connecting_ = false;
+    }
+    has_come_ = false;
+  }
+
+  Channel* const channel_;
+  const bool is_call_;
+  const std::vector<Series> series_;
+  std::condition_variable came_;
+  bool has_come_ = false;
+  bool waits_long_ = false;
+  bool connects_ = false;
+  bool has_connected_ = false;
 };
 
 // A third of the lease exceeds call_deadline only where Options::timeout was raised to allow that.
-Channel::Channel(std::shared_ptr<Pool> pool, Duration lease, Logger with_log)
+Channel::Channel(std::shared_ptr<Pool> pool, Duration lease, Further with_further, Logger with_log)
     : timeout(pool->engine == Engine::sqlite  // which is never silent
                   ? pool->options.timeout
                   : std::min(pool->options.timeout, std::max(call_deadline(lease), lease / 3))),
+      further(with_further),
       log(std::move(with_log)),
-      pool_(std::move(pool)) {}
+      pool_(std::move(pool)),
+      lease_(lease) {}
 
 std::vector<Result> Channel::run_all(const std::vector<Statement>& statements, Effect effect,
+                                     std::vector<Series> series,
                                      const std::function<bool()>& abandoned,
                                      std::optional<Duration> shorter) {
   // A page of a log has no known size.
@@ -66,17 +165,108 @@ std::vector<Result> Channel::run_all(const std::vector<Statement>& statements, E
                              ? pool_->options.timeout
                              : std::min(pool_->options.timeout, timeout + time_to_send(statements));
   pool_->require_no_transaction();
-  const Turn turn(this);
+  Turn turn(this, Turn::Use::call, std::move(series));
   const Instant end = now() + pool_->options.timeout;
-  while (!turn.comes_within(Duration(250))) {
+  turn.await([&] {
     if (now() >= end || (abandoned && abandoned())) {
-      throw Busy("the session's connection is busy with other calls");
+      throw Busy("the session's connections are busy with other calls");
     }
-  }
-  Terms terms{std::min(shorter.value_or(limit), limit), abandoned};
+  });
+  Terms terms{std::min(shorter.value_or(limit), limit), abandoned, &turn.connection};
   terms.log = log;
   terms.connect_timeout = limit;  // a release may first have to connect over a slow link
+  turn.connect(terms);
   return pool_->run_all(statements, effect, terms);
+}
+
+void Channel::transact(const std::optional<Statement>& assertion, const Work& work, Terms terms,
+                       const std::function<void()>& waiting) {
+  Turn turn(this, Turn::Use::transaction, {});
+  const Instant logs_at = now() + long_wait;
+  turn.await([&] {
+    waiting();
+    if (now() >= logs_at && turn.note_long_wait()) {
+      const std::string line =
+          "a transaction is waiting for a connection, because all that max_connections allows are "
+          "in use; hint: raise max_connections, or shorten the transactions";
+      run_reported([&] { (log ? log : log_to_stderr)(line); }, nullptr);
+    }
+  });
+  terms.reserved = &turn.connection;
+  terms.on_broken_off = [&] { turn.leave(); };
+  pool_->transact(assertion, work, terms);
+}
+
+// A login that runs while the process exits could crash in the TLS library. One that hangs is left
+// to its timeout.
+void Channel::close() {
+  std::unique_lock lock(mutex_);
+  grows_at_ = Instant::max();
+  wait_until(login_ended_, lock, now() + release_deadline, [this] { return growing_ == 0; });
+  for (Login& login : logins_) {
+    if (login.thread.joinable()) {
+      login.ended ? login.thread.join() : login.thread.detach();
+    }
+  }
+}
+
+bool Channel::is_full() const {
+  const size_t calls = sending_.empty() ? 0 : sending_.size() - 1;
+  return calls + growing_ + (further.counts_transactions ? transacting_.size() : 0) >= further.most;
+}
+
+// Admits those of the line that can go on, and opens a connection for each call that is left.
+void Channel::serve() {
+  size_t unserved = 0;
+  for (auto next = line_.begin(); next != line_.end();) {
+    const auto place = next++;
+    Turn* turn = *place;
+    const bool is_exempt = turn->is_call() ? sending_.empty() : !further.counts_transactions;
+    if ((!is_exempt && is_full()) || turn->would_overtake()) {
+      continue;
+    }
+    // Until the pool is open, its idle connection is the opening's.
+    std::unique_ptr<Connection> idle = pool_->is_open() ? pool_->idle.take() : nullptr;
+    if (idle || is_exempt || !turn->is_call()) {
+      turn->admit(place, std::move(idle));
+    } else if (++unserved > growing_ && !connecting_ && now() >= grows_at_) {
+      grow();
+    }
+  }
+}
+
+void Channel::grow() {
+  logins_.remove_if([](Login& login) {
+    if (login.ended && login.thread.joinable()) {
+      login.thread.join();
+    }
+    return !login.thread.joinable();
+  });
+  const auto start = [this] {
+    Login* login = &logins_.emplace_back();
+    login->thread = std::thread(&Channel::log_in, shared_from_this(), login);
+    ++growing_;
+  };
+  if (!run_reported(start, nullptr)) {
+    pause_growth(growth_pause);
+  }
+}
+
+void Channel::pause_growth(Duration time) { grows_at_ = std::max(grows_at_, now() + time); }
+
+// Its failure is told to nobody, because the calls go on without it.
+void Channel::log_in(Login* login) {
+  std::unique_ptr<Connection> connection;
+  run_reported([&] { connection = pool_->connect(now() + timeout); }, nullptr);
+  const std::lock_guard lock(mutex_);
+  if (!connection) {
+    pause_growth(growth_pause);
+  }
+  run_reported([&] { pool_->idle.add(std::move(connection)); }, nullptr);
+  --growing_;
+  serve();
+  login->ended = true;  // only now, or grow() would make this thread join itself
+  login_ended_.notify_all();
 }
 
 }  // namespace client

@@ -1,4 +1,5 @@
-// The way of a session's short calls. They go one at a time, so one pooled connection is enough.
+// The way of a session's short calls and transactions to the connections of its pool. The rules are
+// those of "A session's own pool" in docs/internals/client-protocol.md.
 #ifndef FENCE_CLIENT_CHANNEL_H
 #define FENCE_CLIENT_CHANNEL_H
 
@@ -9,26 +10,71 @@
 namespace fence {
 inline namespace client {
 
-class Channel {
+// Names the calls of one writer for one key. They go one at a time, so that a release or a
+// resignation overtakes none of them.
+using Series = std::string;
+inline Series series_of(const std::string& writer, const std::string& key) { return writer + key; }
+
+// How many connections a session may use beside the one for renewals and the first one for calls.
+struct Further {
+  size_t most = 0;
+  bool counts_transactions = false;  // otherwise they have no limit
+};
+
+// No connection is set aside for calls. A call that is the only one under way connects by itself if
+// it must. Any other takes only an open connection, so a further login can neither delay nor fail
+// it.
+class Channel : public std::enable_shared_from_this<Channel> {
  public:
-  Channel(std::shared_ptr<Pool> pool, Duration lease, Logger with_log);
+  Channel(std::shared_ptr<Pool> pool, Duration lease, Further with_further, Logger with_log);
 
   // For one call. After that its connection counts as silent.
   const Duration timeout;
+  const Further further;
   const Logger log;  // see Connection
 
   // Pool::run_all. Throws Busy if it gets no turn. abandoned: see Connection; may be empty.
   std::vector<Result> run_all(const std::vector<Statement>& statements, Effect effect,
-                              const std::function<bool()>& abandoned,
+                              std::vector<Series> series, const std::function<bool()>& abandoned,
                               std::optional<Duration> shorter = {});
+  // Pool::transact. While it waits for a connection, it repeatedly calls `waiting`, which ends the
+  // wait if it throws.
+  void transact(const std::optional<Statement>& assertion, const Work& work, Terms terms,
+                const std::function<void()>& waiting);
+
+  // Ends the growth for good. It must be called before the destructor. Calls remain possible.
+  void close();
 
  private:
   class Turn;
+  struct Login {
+    std::thread thread;
+    bool ended = false;
+  };
+
+  // These need the mutex.
+  bool is_full() const;
+  void serve();
+  void grow();
+  void pause_growth(Duration time);
+
+  void log_in(Login* login);
 
   const std::shared_ptr<Pool> pool_;
+  const Duration lease_;
+
+  // Never held across a statement, a login or a callback. Taken before that of the idle
+  // connections.
   std::mutex mutex_;
   // In order of arrival, or a thread that calls again at once would keep the others out.
-  std::list<std::condition_variable> line_;
+  std::list<Turn*> line_;
+  std::list<Turn*> sending_;
+  std::list<Turn*> transacting_;
+  size_t growing_ = 0;       // logins in the background
+  bool connecting_ = false;  // a call is, and in an outage one attempt at a time is enough
+  Instant grows_at_;
+  std::list<Login> logins_;
+  std::condition_variable login_ended_;
 };
 
 }  // namespace client

@@ -77,7 +77,8 @@ bool LogState::set_lapse(Instant time, const char* reason) {
 }
 
 std::vector<Result> LogState::run_all(const std::vector<Statement>& statements, Effect effect) {
-  return channel_ ? channel_->run_all(statements, effect, [this] { return latch().has_value(); })
+  return channel_ ? channel_->run_all(statements, effect, {series_of(writer, key)},
+                                      [this] { return latch().has_value(); })
                   : pool->run_all(statements, effect);
 }
 
@@ -285,15 +286,19 @@ void LogState::transact(const Work& work) {
   if (counts_steps_) {
     terms.on_asserted = [this](const Value& steps) { steps_ = steps.text(); };
   }
+  const Work owned_work = [&](Transaction& transaction) {
+    note_progress();
+    work(transaction);
+    require_open();
+  };
+  const auto waiting = [this] {
+    require_open();
+    note_progress();
+  };
+  const auto first = is_fenced() ? std::optional(assertion) : std::nullopt;
   try {
-    pool->transact(
-        is_fenced() ? std::optional(assertion) : std::nullopt,
-        [&](Transaction& transaction) {
-          note_progress();
-          work(transaction);
-          require_open();
-        },
-        terms);
+    channel_ ? channel_->transact(first, owned_work, terms, waiting)
+             : pool->transact(first, owned_work, terms);
     note_progress();
   } catch (const Error& error) {
     if (ends_handle(error)) {

@@ -34,10 +34,12 @@ std::optional<Duration> time_at(const Words& words, size_t place) {
 
 std::optional<Duration> max_stall() {
   const std::string text = fence::Value(std::getenv("MAX_STALL_MS")).text();
-  if (text.empty()) {
-    return std::nullopt;
-  }
-  return text == "inf" ? Duration::max() : Duration(std::stoll(text));
+  return text == "inf" ? Duration::max() : time_at({text.empty() ? "-" : text}, 0);
+}
+
+std::optional<int> max_connections() {
+  const char* text = std::getenv("MAX_CONNECTIONS");
+  return text == nullptr ? std::nullopt : std::optional(std::stoi(text));
 }
 
 std::string kind_of(const fence::Error& error) {
@@ -205,7 +207,7 @@ class Job {
 class Actor {
  public:
   Actor(const fence::Database& database, const fence::SessionOptions& options)
-      : session_(database, options, max_stall()),
+      : session_(database, options, max_stall(), max_connections()),
         engine_(database.engine()),
         label_(options.label) {
     if (std::getenv("EVENTS") != nullptr) {

@@ -10,7 +10,7 @@ from client.scenes.scene_stage import holds_for, plays
 from program import wait_until
 
 OTHERS = {"cpp", *cast.GO}
-WITH_A_POOL = plays("postgresql", "sql", without=OTHERS)
+WITH_A_POOL = plays("postgresql", "sql", without=cast.GO)
 WITH_A_LIMIT_ON_WAITS = plays("postgresql", "sql", without=OTHERS, also={"java"})
 
 
@@ -92,8 +92,9 @@ def test_a_first_connection_and_a_wait_of_zero_keep_their_deadlines(behind_proxy
 def test_a_burst_of_transactions_keeps_its_connections_for_a_while(stage, behind_proxy):
     a, _ = behind_proxy(keys=5)
     began = burst(a, 5)
+    opened = 1 + 5 if stage.client == "cpp" else 2 + 5  # C++ also lends the one for calls.
 
-    wait_until(lambda: len(stage.backends()) < 2 + 5)
+    wait_until(lambda: len(stage.backends()) < opened)
     assert time.monotonic() - began >= SECONDS["idle_limit"]
     wait_until(lambda: len(stage.backends()) <= 4)
     holds_for(0.5, lambda: len(stage.backends()) == 4)
@@ -111,7 +112,7 @@ def test_idle_connections_that_the_server_has_closed_fail_no_transaction(stage, 
 
 
 @WITH_A_POOL
-def test_silent_idle_connections_cost_one_ping(behind_proxy):
+def test_silent_idle_connections_cost_one_ping(stage, behind_proxy):
     def risks_only_a_ping(*orders):
         before = proxy("swallowed")
         proxy("silence")
@@ -123,6 +124,8 @@ def test_silent_idle_connections_cost_one_ping(behind_proxy):
     burst(a, 3)
     holds_for(SECONDS["ping_after"], lambda: not a.losses())
     risks_only_a_ping("acquire j 0", "write j x")
+    if stage.client == "cpp":  # which closes all idle connections when one breaks
+        return
 
     burst(a, 3)
     proxy("cut-before it-breaks")
@@ -153,7 +156,7 @@ def test_calls_and_transactions_share_max_connections(behind_proxy):
     assert [second.go(), third.answer(), poll.reply()] == ["ok", "1", None]
 
 
-@plays("postgresql", "sql", without=OTHERS | cast.WITHOUT_CANCEL, also={"java"})
+@plays("postgresql", "sql", without=cast.GO | cast.WITHOUT_CANCEL, also={"java"})
 def test_nothing_overtakes_a_cancelled_call(stage, behind_proxy):
     a, proxy = behind_proxy()
     proxy("count late-win")
@@ -204,7 +207,7 @@ def test_work_that_hangs_loses_its_connection_with_its_key(stage, behind_proxy):
     assert [waiting.answer(), hanging.go(), stage.notes()] == ["ok", "refused", ["next"]]
 
 
-@WITH_A_POOL
+@plays("postgresql", "sql", without=OTHERS)
 def test_nested_transactions_and_a_fleet_exceed_max_connections(stage, behind_proxy):
     a, _ = behind_proxy(keys=2, max_connections=3)
     assert [a.ask("within k0 k1 inner"), a.ask(f"join 2 {NEVER} 0 idle")] == ["ok", "ok"]

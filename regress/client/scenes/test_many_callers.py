@@ -9,7 +9,7 @@ from client.scenes.scene_stage import holds_for, plays, stage_on
 from program import wait_until
 from timing_vectors import FORMULAS, FURTHER, LEASES
 
-NOT_YET = {"cpp"}
+NOT_YET: set[str] = set()
 # Go's calls take their connections from the application's pool.
 WITH_A_POOL = plays("postgresql", "sql", without=cast.GO | NOT_YET, also={"java"})
 LEASE = 12000  # the longest whose calls have the shortest deadline
@@ -116,7 +116,8 @@ def test_a_full_server_fails_no_call(behind_proxy):
     assert overlap(a) and "cannot use the database" not in a.said()
 
 
-@WITH_A_POOL
+# In C++ the renewals take over an open connection, which many_callers_test.cc tests.
+@plays("postgresql", "sql", without={"cpp", *cast.GO}, also={"java"})
 def test_further_connections_give_way_if_the_renewals_cannot_log_in(stage, behind_proxy):
     def backends_after_calls():
         """The calls may fail, because Node starts no campaign that it could not renew."""
@@ -147,6 +148,7 @@ def test_a_broken_call_pauses_further_connections(stage, behind_proxy):
 
 
 @pytest.mark.long(but="node")
+@pytest.mark.expects_in_log("canceling wait for synchronous replication")  # C++ cancels its calls.
 @WITH_A_POOL
 def test_an_absent_synchronous_standby_does_not_fill_the_server(client, own, start):
     def name_standbys(names):
