@@ -66,6 +66,30 @@ TEST_P(ManyCallers, RenewalsReconnectWhileAFurtherLoginHangs) {
   proxy.order("free");
 }
 
+// marks: long
+TEST_P(ManyCallers, RenewalsThatCannotLogInTakeABusyConnection) {
+  const Session session = open(4, 15s);
+  proxy.order("delay 100");
+  std::atomic<bool> renewed = false;
+  std::vector<std::future<std::string>> callers(8);
+  for (size_t caller = 0; caller < callers.size(); ++caller) {
+    callers[caller] = meanwhile([&, caller] {
+      const Owner owner = session.acquire("n", std::to_string(caller));
+      while (!renewed) {
+        owner.log().append("a");
+      }
+    });
+  }
+  AWAIT(proxy.order("count in_every_login") >= 4 && sent.count("fenced_append_many") > 20);
+  proxy.order("refuse 53300 sorry, too many clients already");
+  proxy.order("cut-before fence_renew_many");
+  AWAIT(proxy.order("unspent") == 0);
+  when(Trace::answered, "fence_renew_many", [&] { renewed = true; });
+  for (std::future<std::string>& caller : callers) {
+    EXPECT_EQ(caller.get(), "ok");
+  }
+}
+
 TEST_P(ManyCallers, OnlyOneCallConnectsInAnOutage) {
   const Session session = open();
   const Owner owner = session.acquire("n", "k");

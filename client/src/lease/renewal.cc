@@ -51,6 +51,9 @@ void SessionState::renew_keys() {
     // The connection may merely have been stale, so its first failure is no outage, and is retried
     // at once.
     const auto on_failure = [&](const std::exception& why) {
+      if (dynamic_cast<const ConnectFailure*>(&why) != nullptr) {
+        channel->give_way();
+      }
       if (!was_answered || !is_break(why)) {
         report_outage(&connection_, why);
       } else if (!on_outage) {

@@ -197,6 +197,11 @@ void Channel::transact(const std::optional<Statement>& assertion, const Work& wo
   pool_->transact(assertion, work, terms);
 }
 
+void Channel::give_way() {
+  const std::lock_guard lock(mutex_);
+  gives_way_until_ = now() + growth_pause;
+}
+
 // A login that runs while the process exits could crash in the TLS library. One that hangs is left
 // to its timeout.
 void Channel::close() {
@@ -217,12 +222,14 @@ bool Channel::is_full() const {
 
 // Admits those of the line that can go on, and opens a connection for each call that is left.
 void Channel::serve() {
+  const bool gives_way = now() < gives_way_until_;
   size_t unserved = 0;
   for (auto next = line_.begin(); next != line_.end();) {
     const auto place = next++;
     Turn* turn = *place;
     const bool is_exempt = turn->is_call() ? sending_.empty() : !further.counts_transactions;
-    if ((!is_exempt && is_full()) || turn->would_overtake()) {
+    const bool has_room = is_exempt || (!is_full() && !(gives_way && turn->is_call()));
+    if (!has_room || turn->would_overtake()) {
       continue;
     }
     // Until the pool is open, its idle connection is the opening's.

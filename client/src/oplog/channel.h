@@ -42,6 +42,9 @@ class Channel : public std::enable_shared_from_this<Channel> {
   void transact(const std::optional<Statement>& assertion, const Work& work, Terms terms,
                 const std::function<void()>& waiting);
 
+  // For when the renewals cannot log in, perhaps because the server is full. The calls then keep to
+  // one connection for growth_pause, so that the renewals find an idle one.
+  void give_way();
   // Ends the growth for good. It must be called before the destructor. Calls remain possible.
   void close();
 
@@ -75,6 +78,7 @@ class Channel : public std::enable_shared_from_this<Channel> {
   Instant grows_at_;
   std::list<Login> logins_;
   std::condition_variable login_ended_;
+  Instant gives_way_until_;
 };
 
 }  // namespace client
