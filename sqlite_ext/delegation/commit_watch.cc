@@ -1,5 +1,7 @@
 #include "sqlite_ext/delegation/commit_watch.h"
 
+#include <algorithm>
+
 #include "sqlite_ext/base/platform.h"
 #include "sqlite_ext/engine/connection.h"
 
@@ -7,13 +9,28 @@ namespace fence {
 
 namespace {
 
-// How often who comes next looks, and who comes after others.
-constexpr int64_t head_ms = 1;
-constexpr int64_t behind_ms = 5;
+// How long a sleep may miss sqlite3_interrupt.
+constexpr int64_t interrupt_ms = 250;
 
 }  // namespace
 
-void sleep_briefly() noexcept { sleep_ms(head_ms); }
+int64_t Pace::interval_ms(int64_t ahead) noexcept {
+  const int64_t now = boot_ms();
+  began_ms_ = began_ms_ == 0 ? now : began_ms_;
+  if (ahead != ahead_) {
+    turn_ms_ = ahead < ahead_ ? (now - changed_ms_) / (ahead_ - ahead) : turn_ms_;
+    changed_ms_ = now;
+    ahead_ = ahead;
+  }
+  const int64_t expected_ms = ahead * std::max(turn_ms_, now - changed_ms_);
+  // A slow line can speed up at any time. So a waiter near the front sleeps only briefly, and none
+  // risks more than a quarter of the time that it has already waited.
+  const int64_t wanted_ms = std::min({expected_ms / 2, ahead * (ahead + 4), (now - began_ms_) / 4});
+  // After a longer sleep, it could be taken for dead.
+  return std::clamp(std::max(wanted_ms, ahead * head_poll_ms), head_poll_ms, place_ms);
+}
+
+void sleep_briefly() noexcept { sleep_ms(head_poll_ms); }
 
 bool CommitWatch::note(Failure* failure) noexcept {
   Use use(connection_, Sql::data_version);
@@ -29,11 +46,21 @@ bool CommitWatch::note(Failure* failure) noexcept {
   return unread.is_busy();
 }
 
-bool CommitWatch::wait(int64_t until_ms, bool first, Failure* failure) noexcept {
+bool CommitWatch::sleep(int64_t until_ms, int64_t interval_ms, Failure* failure) noexcept {
+  int64_t left_ms = std::clamp(until_ms - boot_ms(), head_poll_ms, interval_ms);
+  for (; left_ms > 0; left_ms -= interrupt_ms) {
+    sleep_ms(std::min(left_ms, interrupt_ms));
+    if (!check_interrupt(caller_, failure)) {
+      return false;
+    }
+  }
+  return true;
+}
+
+bool CommitWatch::wait(int64_t until_ms, int64_t interval_ms, Failure* failure) noexcept {
   const int64_t seen = version_;
   while (version_ == seen && boot_ms() < until_ms) {
-    sleep_ms(first ? head_ms : behind_ms);
-    if (!note(failure)) {
+    if (!sleep(until_ms, interval_ms, failure) || !note(failure)) {
       return false;
     }
   }

@@ -4,7 +4,6 @@
 
 #include "core/base/failpoint.h"
 #include "core/base/layer.h"
-#include "sqlite_ext/delegation/commit_watch.h"
 #include "sqlite_ext/delegation/lock_state.h"
 #include "sqlite_ext/delegation/receipt_store.h"
 #include "sqlite_ext/engine/clock.h"
@@ -253,12 +252,13 @@ bool Grant::may_act() noexcept {
 
 bool Grant::pause(Failure* failure) noexcept {
   const int64_t sign_ms = queue_.own.seen_ms + place_ms / 2;  // of life, for who comes after
-  CommitWatch watch(connection_);
+  CommitWatch watch(connection_, connection_);
   if (!watch.note(failure)) {
     return false;
   }
   while (!may_act() && boot_ms() < std::min(until_ms_, sign_ms)) {
-    if (!watch.wait(std::min({until_ms_, sign_ms, due_ms_}), queue_.ahead == 0, failure)) {
+    if (!watch.wait(std::min({until_ms_, sign_ms, due_ms_}), pace_.interval_ms(queue_.ahead),
+                    failure)) {
       return false;
     }
   }

@@ -6,6 +6,7 @@
 #ifndef FENCE_SQLITE_EXT_GRANT_H
 #define FENCE_SQLITE_EXT_GRANT_H
 
+#include "sqlite_ext/delegation/commit_watch.h"
 #include "sqlite_ext/delegation/delegation_store.h"
 #include "sqlite_ext/delegation/lock_state.h"
 #include "sqlite_ext/delegation/waiter_store.h"
@@ -72,6 +73,7 @@ class Grant {
   Arena arena_;
   LockState state_;
   Queue queue_;
+  Pace pace_;
   GrantReceipt earlier_;  // of the same request
   GrantReceipt answer_;
   Outcome outcome_ = Outcome::failed;

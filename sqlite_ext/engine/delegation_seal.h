@@ -92,6 +92,8 @@ struct Waiter {
   // A campaign's holder is its writer. It gives no sign of life while the key is held, so its
   // seen_ms is its until_ms, which is place_lasts_ms after it was written.
   bool is_campaign() const noexcept { return awaits() == Awaited::lease && !is_nobody(holder); }
+  // A caller of fence_acquire that is far back in the line writes its place in the same way.
+  bool is_quiet() const noexcept { return seen_ms == until_ms; }
 
   Awaited awaits() const noexcept {
     return since_ms == lease_waiter ? Awaited::lease : Awaited::delegation;

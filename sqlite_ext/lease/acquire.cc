@@ -1,8 +1,8 @@
 // fence_acquire and fence_lock, and the functions that try them. A lock stores no lease, because
 // its transaction keeps the file's write lock.
 //
-// A waiter holds no lock and no snapshot. It has a row in the queue, reads the key again after each
-// commit of another connection, and takes it under the write lock once its turn has come. In a
+// A waiter holds no lock and no snapshot. It has a row in the queue, reads the key again after
+// commits of other connections, and takes it under the write lock once its turn has come. In a
 // deferred transaction that has not used main yet, all but that last step run on a side connection.
 // A caller that already has a snapshot or the lock cannot wait: it would never see a release.
 #include <algorithm>
@@ -18,15 +18,17 @@ namespace fence {
 
 namespace {
 
-// How long a place is valid unless it is refreshed. wait_ms can be a day, and each new connection
-// waits place_ms behind the place of a killed process until that has expired.
-constexpr int64_t place_valid_ms = 10 * place_ms;
-// The same once its turn has come, while the caller's transaction takes the lock. That transaction
-// deletes the row, so a ROLLBACK brings it back. Nobody is refused because of such a row: a caller
-// waits for it to expire, whatever its wait_ms, and one that cannot wait ignores it.
+// A waiter with this many ahead of it is quiet. Signs of life from all of a long line would keep
+// the write lock from the waiter whose turn it is.
+constexpr int64_t quiet_from = 8;
+// How long a place is valid once its turn has come, while the caller's transaction takes the lock.
+// That transaction deletes the row, so a ROLLBACK brings it back. Such a row gets nobody refused: a
+// caller waits for it to expire, whatever its wait_ms, and one that cannot wait ignores it.
 constexpr int64_t turn_valid_ms = 100;
-// How long a wait on a side connection may miss sqlite3_interrupt on the caller's.
-constexpr int64_t interrupt_ms = 20;
+// While the key is free, the place of an earlier waiter can expire without a commit.
+constexpr int64_t reread_ms = 20;
+// The longest sleep between two attempts to join the line while the file is locked.
+constexpr int64_t longest_retry_ms = 200;
 
 // A lock is refused outside a transaction, so its hints must not advise that.
 constexpr const char* could_not_wait = "%k is not free, and the call could not wait because %f";
@@ -71,9 +73,11 @@ class Acquire {
   bool take_after_side(Failure* failure) noexcept;
   bool look_in_recorded_run(Failure* failure) noexcept;
   bool attempt(Failure* failure) noexcept;
+  int64_t refresh_ms() const noexcept;
   bool write_place(Failure* failure) noexcept;
   bool keep_place(Failure* failure) noexcept;
   bool pause(CommitWatch* watch, Failure* failure) noexcept;
+  int64_t retry_ms() noexcept;
   bool wait_and_take(Failure* failure) noexcept;
   void leave() noexcept;
   void explain_early_refusal(bool has_snapshot, Failure* failure) const noexcept;
@@ -94,6 +98,7 @@ class Acquire {
   bool passes_waiters_ = false;
   int64_t seq_ = 0;  // its place in the queue; 0: none
 
+  Pace pace_;
   Takeover key_;  // what look() found
 };
 
@@ -119,7 +124,8 @@ Connection* Acquire::writing() noexcept {
 
 bool Acquire::look(Connection* connection, Failure* failure) noexcept {
   // A caller that waits no longer cannot watch whether a silent waiter is alive, and ignores it.
-  const int64_t free_from_ms = last_attempt_ ? 0 : waiting_->lock_watch.free_from_ms();
+  const int64_t free_from_ms =
+      last_attempt_ ? caller_->lock_watch.taken_until_ms() : caller_->lock_watch.free_from_ms();
   return key_.read(connection,
                    {seq_, nobody.writer, can_wait_ ? 0 : turn_valid_ms + 1, free_from_ms}, failure);
 }
@@ -143,10 +149,10 @@ bool Acquire::take(Failure* failure) noexcept {
     return look(caller_, refused) && check_turn(refused);
   };
   const auto write = [&](WriteProgress* progress, Failure* refused) {
-    waiting_->lock_watch.have(boot_ms());
+    caller_->lock_watch.have(boot_ms());
     return judge(refused) && take_locked(progress, refused);
   };
-  waiting_->lock_watch.ask(boot_ms());
+  caller_->lock_watch.ask(boot_ms());
   return run_durably(caller_, judge, write, failure, OnRefusal::go_on);
 }
 
@@ -218,21 +224,39 @@ bool Acquire::attempt(Failure* failure) noexcept {
          (beside && !last_attempt_ ? take_after_side(failure) : take(failure));
 }
 
+// When its place must be written next.
+int64_t Acquire::refresh_ms() const noexcept {
+  const Waiter& own = key_.own;
+  if (!key_.has_place()) {
+    return 0;
+  }
+  if (!own.is_quiet()) {
+    return std::min(own.seen_ms + place_ms / 2, own.until_ms);
+  }
+  return std::min(key_.stalled_ms(),
+                  own.until_ms < until_ms_ ? own.until_ms - place_lasts_ms / 2 : until_ms_);
+}
+
 bool Acquire::write_place(Failure* failure) noexcept {
+  const int64_t now_ms = key_.state.now_ms();
+  // Another waiter's sign of life can make this one needless.
+  if (!has_turn() && now_ms < refresh_ms() && key_.own.is_quiet()) {
+    return true;
+  }
   Waiter* own = &key_.own;
-  own->seen_ms = key_.state.now_ms();
-  own->until_ms = has_turn() ? own->seen_ms + turn_valid_ms
-                             : std::min(until_ms_, own->seen_ms + place_valid_ms);
+  own->until_ms =
+      has_turn() ? now_ms + turn_valid_ms : std::min(until_ms_, now_ms + place_lasts_ms);
+  own->seen_ms = key_.ahead >= quiet_from && now_ms < key_.stalled_ms() ? own->until_ms : now_ms;
   return key_.write_place(waiting_, failure);
 }
 
 // Joins the queue, or shows that this waiter is alive.
 bool Acquire::keep_place(Failure* failure) noexcept {
   const auto write = [&](WriteProgress*, Failure* refused) {
-    waiting_->lock_watch.have(boot_ms());
+    caller_->lock_watch.have(boot_ms());
     return look(waiting_, refused) && write_place(refused);
   };
-  waiting_->lock_watch.ask(boot_ms());
+  caller_->lock_watch.ask(boot_ms());
   if (!run_quickly(writing(), write, failure)) {
     return false;
   }
@@ -241,25 +265,26 @@ bool Acquire::keep_place(Failure* failure) noexcept {
 }
 
 bool Acquire::pause(CommitWatch* watch, Failure* failure) noexcept {
-  const auto refresh_ms = [&] {
-    return std::min(key_.own.seen_ms + place_ms / 2, key_.own.until_ms);
-  };
-  if ((!key_.has_place() || boot_ms() >= refresh_ms()) && !keep_place(failure)) {
+  if (boot_ms() >= refresh_ms() && !keep_place(failure)) {
     return false;
   }
+  const int64_t interval_ms = pace_.interval_ms(key_.ahead);
   int64_t due_ms = has_turn() ? 0 : std::min(until_ms_, refresh_ms());
-  if (key_.remaining_ms > 0) {
-    due_ms = std::min(due_ms, key_.state.now_ms() + key_.remaining_ms);
-  }
-  // While the key is free, the place of an earlier waiter can expire without a commit.
-  if (waiting_ != caller_ || key_.remaining_ms == 0) {
-    due_ms = std::min(due_ms, boot_ms() + interrupt_ms);
-  }
-  return watch->wait(due_ms, key_.ahead == 0, failure);
+  due_ms = std::min(due_ms, key_.remaining_ms > 0 ? key_.state.now_ms() + key_.remaining_ms
+                                                  : boot_ms() + std::max(reread_ms, interval_ms));
+  return watch->wait(due_ms, interval_ms, failure);
+}
+
+// How long it sleeps after it has found the file locked. A caller without a place backs off,
+// because any number of others may be trying to join the line too.
+int64_t Acquire::retry_ms() noexcept {
+  const int64_t waited_ms = boot_ms() - (until_ms_ - wait_ms_);
+  return seq_ != 0 ? pace_.interval_ms(key_.ahead)
+                   : std::clamp(waited_ms / 2, head_poll_ms, longest_retry_ms);
 }
 
 bool Acquire::wait_and_take(Failure* failure) noexcept {
-  for (CommitWatch watch(waiting_);;) {
+  for (CommitWatch watch(waiting_, caller_);;) {
     const int64_t late_ms = boot_ms() - until_ms_;
     last_attempt_ = late_ms >= 0;
     if (attempt(failure)) {
@@ -277,7 +302,7 @@ bool Acquire::wait_and_take(Failure* failure) noexcept {
     }
     if (failure->is_busy() || last_attempt_) {
       *failure = Failure();
-      sleep_briefly();
+      watch.sleep(until_ms_, retry_ms(), failure);
     }
     if (failure->failed() || !check_interrupt(caller_, failure)) {
       return false;
@@ -285,7 +310,7 @@ bool Acquire::wait_and_take(Failure* failure) noexcept {
   }
 }
 
-// If this fails, the place is ignored after place_ms.
+// If this fails, later waiters pass the place as that of a killed process.
 void Acquire::leave() noexcept {
   const auto write = [&](WriteProgress*, Failure* refused) {
     return look(waiting_, refused) && key_.leave_line(waiting_, refused);

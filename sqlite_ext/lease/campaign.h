@@ -55,8 +55,10 @@ class Campaign {
 
 template <typename Admit, typename Won>
 bool Campaign::poll(Admit admit, Won won, Failure* failure) noexcept {
+  LockWatch& lock_watch = connection_->lock_watch;
   const auto read_key = [&](Failure* refused) {
-    if (!key_.read(connection_, {0, writer_}, refused) || !admit(&is_candidate_, refused)) {
+    if (!key_.read(connection_, {0, writer_, 0, lock_watch.taken_until_ms()}, refused) ||
+        !admit(&is_candidate_, refused)) {
       return false;
     }
     step_ = choose_step();
@@ -64,8 +66,10 @@ bool Campaign::poll(Admit admit, Won won, Failure* failure) noexcept {
   };
   const auto run_once = [&](bool can_flush) {
     const auto write_locked = [&](WriteProgress* progress, Failure* refused) {
+      lock_watch.have(boot_ms());
       return read_key(refused) && write(can_flush, progress, refused) && (!wins() || won(refused));
     };
+    lock_watch.ask(boot_ms());
     return run_write(
         connection_, [](Failure*) { return true; }, write_locked, failure, OnRefusal::go_on);
   };

@@ -9,6 +9,7 @@ namespace fence {
 
 bool Takeover::read(Connection* connection, const Candidate& candidate, Failure* failure,
                     ModeRule rule) noexcept {
+  candidate_ = candidate;
   log = LogState();
   own = Waiter();
   ahead = campaigns_ahead = 0;
@@ -23,7 +24,7 @@ bool Takeover::read(Connection* connection, const Candidate& candidate, Failure*
   remaining_ms = released_here ? 0 : state.remaining_ms(log);
   // The places of an earlier run have times of another clock.
   return read_times(connection, failure) &&
-         (!state.run_recorded() || read_line(connection, candidate, failure));
+         (!state.run_recorded() || read_line(connection, failure));
 }
 
 bool Takeover::read_times(Connection* connection, Failure* failure) noexcept {
@@ -37,33 +38,61 @@ bool Takeover::read_times(Connection* connection, Failure* failure) noexcept {
   free_ms = remaining_ms > 0 || released_here
                 ? still_held
                 : state.free_ms(log, changed_ms.known ? now_ms() - changed_ms.value : changed_ms);
+  first_read_ms_ = first_read_ms_ == 0 ? state.now_ms() : first_read_ms_;
+  moved_ms_ = std::max(moved_ms_, state.now_ms() - std::max(free_ms, int64_t{0}));
   return true;
 }
 
-bool Takeover::is_passed(const Waiter& waiter) const noexcept {
-  return waiter.is_campaign() && !place_counts(silent_ms(waiter, state.now_ms()), free_ms);
+// Whether a waiter for the lease keeps later ones waiting.
+bool Takeover::counts(Waiter waiter) const noexcept {
+  const int64_t now_ms = state.now_ms();
+  if (waiter.is_campaign()) {
+    // A campaign could not write its place while the file was locked, as by a holder of fence_lock.
+    const int64_t usable_ms = std::min(free_ms, now_ms - candidate_.free_from_ms);
+    if (!place_counts(silent_ms(waiter, now_ms), usable_ms)) {
+      return false;
+    }
+  } else if (waiter.is_quiet()) {
+    waiter.seen_ms = stalled_ms();
+  }
+  return is_waiting(waiter, now_ms + candidate_.later_ms, candidate_.free_from_ms);
 }
 
-bool Takeover::read_line(Connection* connection, const Candidate& candidate,
-                         Failure* failure) noexcept {
+// Whether the place is to be removed.
+bool Takeover::is_passed(const Waiter& waiter) const noexcept {
+  // Only a caller that has watched the line for a while knows that a silent waiter could have
+  // written.
+  const bool outwaited = waiter.awaits() == Awaited::lease && waiter.seq < own.seq && has_turn() &&
+                         state.now_ms() - first_read_ms_ >= place_ms &&
+                         state.now_ms() + candidate_.later_ms <= waiter.until_ms;
+  return (waiter.is_campaign() || outwaited) && !counts(waiter);
+}
+
+// Stops at the caller's own place.
+bool Takeover::read_line(Connection* connection, Failure* failure) noexcept {
   // Those in line may be waiting for this very transaction.
   const bool passes_line =
       released_here || connection->transaction.claims.find(name_.ns, name_.key) != nullptr;
   const auto count = [&](const Waiter& waiter) {
     const bool campaign = waiter.is_campaign();
-    if (campaign ? waiter.holder == candidate.writer && state.now_ms() < waiter.until_ms
-                 : waiter.seq == candidate.seq) {
+    if (campaign ? waiter.holder == candidate_.writer && state.now_ms() < waiter.until_ms
+                 : waiter.seq == candidate_.seq) {
       own = waiter;
-    } else if (is_passed(waiter)) {
-      saw_passed_ = true;
-    } else if (!has_place() && waiter.awaits() == Awaited::lease &&
-               is_waiting(waiter, state.now_ms() + candidate.later_ms, candidate.free_from_ms)) {
-      const bool counts = campaign                      ? layer(Layer::keeps_line)
-                          : is_nobody(candidate.writer) ? layer(Layer::fair_queue)
-                                                        : layer(Layer::acquirer_turn);
-      ahead += counts && !passes_line ? 1 : 0;
-      campaigns_ahead += campaign ? 1 : 0;
+      return false;
     }
+    if (waiter.awaits() != Awaited::lease) {
+      return true;
+    }
+    moved_ms_ = waiter.is_quiet() ? moved_ms_ : std::max(moved_ms_, waiter.seen_ms);
+    if (!counts(waiter)) {
+      saw_passed_ = true;
+      return true;
+    }
+    const bool is_ahead = campaign                       ? layer(Layer::keeps_line)
+                          : is_nobody(candidate_.writer) ? layer(Layer::fair_queue)
+                                                         : layer(Layer::acquirer_turn);
+    ahead += is_ahead && !passes_line ? 1 : 0;
+    campaigns_ahead += campaign ? 1 : 0;
     return true;
   };
   return for_each_waiter(connection, log.seal_key, line_name(), count, failure);
@@ -72,11 +101,15 @@ bool Takeover::read_line(Connection* connection, const Candidate& candidate,
 bool Takeover::write_place(Connection* connection, Failure* failure) noexcept {
   own.since_ms = lease_waiter;
   if (has_place()) {
-    return update_waiter(connection, log.seal_key, line_name(), own, failure);
+    // The transaction that takes the key may roll back, and would bring the passed places back.
+    return (!has_turn() || remove_passed(connection, failure)) &&
+           update_waiter(connection, log.seal_key, line_name(), own, failure);
   }
   // A key that is held for months is never taken, so newcomers remove the expired places too.
+  // A place that has only just expired may be that of a first waiter that found the file locked.
   return remove_passed(connection, failure) && state.next_place(connection, &own.seq, failure) &&
-         join_queue(connection, log.seal_key, line_name(), own, state.now_ms(), failure);
+         join_queue(connection, log.seal_key, line_name(), own, state.now_ms() - passed_after_ms,
+                    failure);
 }
 
 bool Takeover::leave_line(Connection* connection, Failure* failure) noexcept {
@@ -111,6 +144,10 @@ bool Takeover::take(Connection* connection, const WriterHash& writer, int64_t le
     return false;
   }
   progress->partial = true;
+  if (connection->transaction.enlisted()) {
+    connection->lock_watch.keep(state.now_ms());
+  }
+  saw_passed_ |= has_place();  // The places behind its own have not been read.
   return state.begin_run(connection, failure) && leave_line(connection, failure) &&
          remove_passed(connection, failure) &&
          record_takeover(connection, call, own_label, log, failure) &&

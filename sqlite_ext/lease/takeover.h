@@ -27,6 +27,9 @@ class Takeover {
 
   bool has_turn() const noexcept { return remaining_ms == 0 && ahead == 0; }
   bool has_place() const noexcept { return own.seq != 0; }
+  // When a quiet waiter must show that it is alive, because the key is free and nobody ahead of it
+  // has done so. The waiters behind it pass it place_ms later.
+  int64_t stalled_ms() const noexcept { return moved_ms_ + place_ms; }
 
   // These write, under the lock under which the key was read.
 
@@ -49,13 +52,18 @@ class Takeover {
 
  private:
   LockName line_name() const noexcept { return {name_.ns, name_.key}; }
+  bool counts(Waiter waiter) const noexcept;
   bool is_passed(const Waiter& waiter) const noexcept;
   bool read_times(Connection* connection, Failure* failure) noexcept;
-  bool read_line(Connection* connection, const Candidate& candidate, Failure* failure) noexcept;
+  bool read_line(Connection* connection, Failure* failure) noexcept;
   bool remove_passed(Connection* connection, Failure* failure) noexcept;
 
   const LogName& name_;
+  Candidate candidate_;
   bool saw_passed_ = false;
+  // These last from one read to the next.
+  int64_t first_read_ms_ = 0;
+  int64_t moved_ms_ = 0;  // when the key was last held, or a waiter ahead last gave a sign of life
 };
 
 // As fence_resign. The call's epoch is ignored.

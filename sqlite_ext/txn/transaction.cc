@@ -174,6 +174,7 @@ struct TransactionTable : VirtualTable {
     connection->writes.end_transaction(rolled_back);
     connection->transaction.clear();
     connection->protected_tables.end_transaction(rolled_back);
+    connection->lock_watch.end_transaction();
     return SQLITE_OK;
   }
 

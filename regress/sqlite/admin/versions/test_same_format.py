@@ -5,6 +5,7 @@ import contextlib
 import pytest
 from fenced_file import EPOCH, OTHER, OWNER, connect
 from sqlite.fenced_process import assert_superseded
+from sqlite.line import ACQUIRE, FAR, Line, epoch_of
 
 pytestmark = pytest.mark.long
 
@@ -98,6 +99,27 @@ def test_the_new_version_reads_and_goes_on_with_what_the_old_one_wrote(versions,
         assert there.ask(f"sql SELECT {write}") == "ok 1"
     assert (old.ask(ERRORS), new.ask(ERRORS)) == ("ok 0", "ok 0")
     assert log_of(path) == []
+
+
+def test_waiters_that_began_before_the_upgrade_are_served_in_order_beside_new_ones(versions, path):
+    def wait(process):
+        return process, line.join(lambda: process.order(f"sql {ACQUIRE}"))
+
+    owner, upgrader = versions.both()
+    with contextlib.closing(connect(path, isolation_level=None, timeout=60)) as db:
+        line = Line(db)
+        waiters = [wait(versions.old()), wait(owner)]
+        assert upgrader.ask("sql SELECT fence_install()") == "ok 7"
+        waiters.append(wait(upgrader))
+        line.add_campaigns(FAR)
+        waiters += [wait(start()) for start in (versions.new, versions.old, versions.new)]
+        # By then an old waiter would take a quiet one for dead, if it did not understand its place.
+        line.await_signs_of_life(waiters[-2][1], 3)
+        line.end_campaigns()
+        line.release()
+        epochs = [epoch_of(process.answer().removeprefix("ok ")) for process, _ in waiters]
+        assert epochs == [EPOCH + 1 + i for i in range(6)]
+        assert line.places() == {}
 
 
 @pytest.mark.parametrize("fixture", ["format-1.db"])
