@@ -1,11 +1,15 @@
-"""On both PostgreSQL editions: many waiters behind one holder, fence_lock vs an advisory lock."""
+"""Many waiters for one key: fence_lock vs an advisory lock, and on SQLite vs BEGIN IMMEDIATE."""
 # The modules of bench/ have no annotations and are not on the path that mypy searches.
 # mypy: disable-error-code=import
+import json
+import subprocess
+import sys
 import time
 from collections.abc import Iterator
 from functools import partial
 from typing import Any
 
+import sqlite_rush
 from load import cpu_ns
 from parts.sql_edition import SqlStage
 from pgserver import Server
@@ -87,6 +91,26 @@ def rows_of(stage: Stage, scale: Scale, report: Report, edition: str) -> Iterato
             yield [edition, count, way, f"{cores.median:.3f}", serve_ms, f"{cpu.median:.3f}"]
 
 
+def rush_on_sqlite(server: Server, journal_mode: str, count: int, way: str) -> Any:
+    """In a program of its own, because it forks."""
+    command = [sys.executable, sqlite_rush.__file__, str(server.build / "sqlite/fence.so"),
+               journal_mode, str(count), way]
+    return json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout)
+
+
+def sqlite_rows(server: Server, scale: Scale, report: Report) -> Iterator[list[object]]:
+    count = max(scale.waiters)
+    for mode in ("wal", "delete") if scale.thorough else ("wal",):
+        found = interleave(sqlite_rush.WAYS, scale.long_rounds,
+                           partial(rush_on_sqlite, server, mode, count))
+        plain, fence = vars(found["immediate"]), vars(found["fence_lock"])
+        for kind in sqlite_rush.RUSHES:
+            ms, cpu = f"{kind}_ms", f"{kind}_cpu_seconds"
+            key = f"rush.sqlite.{count}.{mode}.{kind}.ms_ratio"
+            yield [mode, count, kind, plain[ms], fence[ms], report.note(key, fence[ms] / plain[ms]),
+                   plain[cpu].median, fence[cpu].median]
+
+
 def run(server: Server, scale: Scale, report: Report) -> None:
     rows: list[list[object]] = []
     # A read of pg_locks costs more with a higher limit, so the other parts keep their server.
@@ -99,3 +123,9 @@ def run(server: Server, scale: Scale, report: Report) -> None:
                   "CPU seconds in all"), rows,
                  f"The holder commits {scale.wait_seconds} s after the last waiter began to wait."
                  " Each waiter then increments a counter and commits, with a flush.")
+    report.table("SQLite: processes that begin a transaction at once",
+                 ("journal mode", "processes", "connections", "BEGIN IMMEDIATE: ms to serve all",
+                  "fence_lock", "ratio", "BEGIN IMMEDIATE: CPU seconds", "fence_lock"),
+                 list(sqlite_rows(server, scale, report)),
+                 "Each works for 2 ms, increments a counter and commits, with a flush."
+                 " A new connection has not waited before.")
