@@ -86,8 +86,10 @@ def test_a_far_waiter_shows_that_it_is_alive_before_it_passes_the_silent(line, w
     line.add_campaigns(FAR)  # None of them polls again.
     far = wait()
     far.traced.clear()
+    refresh_ms = line.places()[far.seq] - 15_000  # It would write then in any case.
     line.release()
     assert far.epoch() == EPOCH + 1
+    assert 1000 * time.clock_gettime(time.CLOCK_BOOTTIME) < refresh_ms
     before_removal, _ = "\n".join(far.traced).split("DELETE FROM main.fence_waiter_v1", 1)
     assert "COMMIT" in before_removal.split("UPDATE main.fence_waiter_v1", 1)[1]
 
