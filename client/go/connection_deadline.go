@@ -2,7 +2,6 @@ package fencedb // The deadline of a call, and other ends of a context.
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"io"
 	"time"
@@ -58,7 +57,11 @@ func bounded[T any](ctx context.Context, s *Session, timeout time.Duration, lost
 
 // beginFor begins a transaction that lasts until life ends, unless attempt ends before it has
 // begun. A silent connection would otherwise keep its place in the pool for all of life.
-func (s *Session) beginFor(life, attempt context.Context) (*sql.Tx, error) {
+func (s *Session) beginFor(life, attempt context.Context) (standardTx, error) {
+	on, committed, err := s.lendUntil(life, attempt)
+	if err != nil {
+		return standardTx{}, err
+	}
 	life, abandon := context.WithCancel(life)
 	begun := make(chan struct{})
 	defer close(begun)
@@ -67,7 +70,8 @@ func (s *Session) beginFor(life, attempt context.Context) (*sql.Tx, error) {
 			abandon()
 		}
 	}()
-	return s.begin(life, s.db, nil)
+	tx, err := s.begin(life, on, nil)
+	return standardTx{s, tx, committed}, err
 }
 
 func isClosed(channel <-chan struct{}) bool {

@@ -35,6 +35,7 @@ func (s *Session) suspect(err error) bool {
 	if !isBroken(err) && !isReadOnly(err) {
 		return false
 	}
+	s.spares.returnAll() // findPrimary checks only the pool's connections
 	s.route.mu.Lock()
 	defer s.route.mu.Unlock()
 	s.route.down = true

@@ -138,8 +138,8 @@ func commit[T any](ctx context.Context, s *Session, on runner, query string,
 // ask runs a statement that may be sent twice on the pool, and returns the value that it selects.
 func ask[T any](ctx context.Context, s *Session, lost <-chan struct{}, query string,
 	values ...any) (T, error) {
-	return repeated(ctx, s, s.deadline, lost, func(ctx context.Context) (T, error) {
+	return repeatedOnPool(ctx, s, lost, func(ctx context.Context, on runner) (T, error) {
 		s.letRenewalFirst()
-		return commit[T](ctx, s, s.db, query, values...)
+		return commit[T](ctx, s, on, query, values...)
 	})
 }

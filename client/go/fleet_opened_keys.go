@@ -98,7 +98,7 @@ func (sh *Shard) acquire(ctx context.Context, key name) (found standing, err err
 		return found, err
 	}
 	defer tx.Rollback()
-	if err = sh.assertIn(ctx, standardTx{s, tx}); err != nil {
+	if err = sh.assertIn(ctx, standardTx{session: s, tx: tx}); err != nil {
 		return found, err
 	}
 	text, err := value[[]byte](ctx, s, tx, "SELECT fence.fence_acquire($1, $2, 0)",

@@ -146,18 +146,18 @@ func (o *Owner) markOn(ctx context.Context, on querier, steps string) (bool, err
 // after a lost connection it is repeated for one lease, while ctx and the ownership last.
 func (o *Owner) markOnPool(ctx context.Context, steps string) (bool, error) {
 	s := o.name.session
-	mark := func(ctx context.Context) (bool, error) {
+	mark := func(ctx context.Context, pool runner) (bool, error) {
 		s.letRenewalFirst()
-		return committed(ctx, s, s.db, func(on querier) (bool, error) {
+		return committed(ctx, s, pool, func(on querier) (bool, error) {
 			return o.markOn(ctx, on, steps)
 		})
 	}
 	limited, cancel := context.WithTimeout(ctx, s.lease)
 	defer cancel()
-	done, err := repeated(context.WithoutCancel(ctx), s, s.deadline, nil, mark)
+	done, err := repeatedOnPool(context.WithoutCancel(ctx), s, nil, mark)
 	for (isBroken(err) || isReadOnly(err)) && o.Sleep(limited, renewalPause(s.lease)) == nil {
 		last := err
-		done, err = repeated(limited, s, s.deadline, o.ctx.Done(), mark)
+		done, err = repeatedOnPool(limited, s, o.ctx.Done(), mark)
 		if isReadOnly(err) || err != nil && limited.Err() != nil {
 			err = last // The new error would hide that the job may be marked.
 		}

@@ -43,6 +43,7 @@ type Session struct {
 	connected chan struct{} // closed when server is known
 	route     route
 	late      lateDials
+	spares    spares
 	outage    outage
 
 	failoverWait failoverWait
@@ -162,6 +163,7 @@ func (s *Session) Close() (err error) {
 	}
 	s.stop()
 	s.abandonReleases()
+	s.spares.returnAll()
 	<-s.stopped
 	return err
 }

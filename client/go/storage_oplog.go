@@ -33,10 +33,10 @@ func (o *Owner) Append(ctx context.Context, payload []byte) (int64, error) {
 	next := o.last.Load() + 1
 	s, lost, values := o.name.session, o.calls.Done(), o.with(next, payload)
 	var attempts atomic.Int32 // that may have stored it
-	_, err := repeated(ctx, s, s.deadline, lost, func(ctx context.Context) (int64, error) {
+	_, err := repeatedOnPool(ctx, s, lost, func(ctx context.Context, on runner) (int64, error) {
 		attempts.Add(1)
 		s.letRenewalFirst()
-		idx, err := commit[int64](ctx, s, s.db,
+		idx, err := commit[int64](ctx, s, on,
 			"SELECT fence.fenced_append($1, $2, $3, $4, $5, $6)", values...)
 		if isReadOnly(err) {
 			attempts.Add(-1)
@@ -72,8 +72,8 @@ func (o *Owner) Read(ctx context.Context, from int64, visit func(Entry) error) e
 	fields := func(entry *Entry) []any { return []any{&entry.Idx, &entry.Epoch, &entry.Payload} }
 	for s, lost := o.name.session, o.calls.Done(); o.Err() == nil; {
 		values, last := []any{o.name.namespace, o.name.key, from}, o.last.Load()
-		page, err := repeated(ctx, s, s.deadline, lost, func(ctx context.Context) ([]Entry, error) {
-			return rows(ctx, s, s.db, fields, s.onPrimary("SELECT idx, coalesce(epoch, 0), payload"+
+		page, err := repeatedOnPool(ctx, s, lost, func(ctx context.Context, on runner) ([]Entry, error) {
+			return rows(ctx, s, on, fields, s.onPrimary("SELECT idx, coalesce(epoch, 0), payload"+
 				" FROM fence.oplog_read($1, $2, $3, NULL, 100)"), values...)
 		})
 		if err == nil && len(page) == 0 && from <= last && last > 0 {

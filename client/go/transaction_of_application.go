@@ -21,7 +21,7 @@ func (o *Owner) Assert(ctx context.Context, tx *sql.Tx) error {
 		o.asserted.Store(tx)
 		o.watch(tx)
 		_, err := bounded(ctx, s, s.deadline, nil, func(ctx context.Context) (any, error) {
-			return nil, o.assertIn(ctx, standardTx{s, tx})
+			return nil, o.assertIn(ctx, standardTx{session: s, tx: tx})
 		})
 		return o.explained(ctx, err)
 	})

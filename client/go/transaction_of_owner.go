@@ -19,8 +19,9 @@ type transaction interface {
 }
 
 type standardTx struct {
-	session *Session
-	tx      *sql.Tx
+	session   *Session
+	tx        *sql.Tx
+	committed func() // from lendUntil; nil unless this package commits
 }
 
 func (t standardTx) text(ctx context.Context, query string, values ...any) (string, error) {
@@ -28,9 +29,16 @@ func (t standardTx) text(ctx context.Context, query string, values ...any) (stri
 	return found.String, err
 }
 
-func (t standardTx) commit(context.Context) error { return t.tx.Commit() }
-func (t standardTx) rollback() error              { return t.tx.Rollback() }
-func (t standardTx) standard() *sql.Tx            { return t.tx }
+func (t standardTx) commit(context.Context) error {
+	err := t.tx.Commit()
+	if err == nil {
+		t.committed()
+	}
+	return err
+}
+
+func (t standardTx) rollback() error   { return t.tx.Rollback() }
+func (t standardTx) standard() *sql.Tx { return t.tx }
 
 func (o *Owner) assertIn(ctx context.Context, tx transaction) (err error) {
 	if o.job != nil {
@@ -66,11 +74,11 @@ func (o *Owner) Transact(ctx context.Context, work func(*sql.Tx) error) error {
 func (o *Owner) transact(ctx context.Context, work func(context.Context, *sql.Tx) error) error {
 	s := o.name.session
 	return asOwner(ctx, o, func(life, attempt context.Context) (standardTx, error) {
-		tx, err := s.beginFor(life, attempt) // database/sql rolls back when life ends
+		t, err := s.beginFor(life, attempt) // database/sql rolls back when life ends
 		if err == nil && o.job != nil {
-			o.job.own.Store(tx, true)
+			o.job.own.Store(t.tx, true)
 		}
-		return standardTx{s, tx}, err
+		return t, err
 	}, func(life context.Context, t standardTx) error {
 		if o.job != nil {
 			defer o.job.own.Delete(t.tx)
