@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -92,10 +93,14 @@ func TestSparesReturnAtClose(t *testing.T) {
 func TestSparesThatAreBrokenFailNoCall(t *testing.T) {
 	c, other := openCrowd(t, 0), open(t)
 	c.fill()
-	for _, pid := range c.pids {
-		_, err := other.db.Exec("SELECT pg_terminate_backend($1)", pid)
-		c.is(err, nil)
-	}
+	pids := strings.ReplaceAll(strings.Trim(fmt.Sprint(c.pids), "[]"), " ", ",")
+	backends := " FROM pg_stat_activity WHERE pid IN (" + pids + ")"
+	_, err := other.db.Exec("SELECT pg_terminate_backend(pid)" + backends)
+	c.is(err, nil)
+	c.until("their backends have ended", func() (ended bool) {
+		c.is(other.db.QueryRow("SELECT count(*) = 0"+backends).Scan(&ended), nil)
+		return ended
+	})
 	c.is(c.owners[0].Put(ctx, "name", nil), nil)
 }
 
