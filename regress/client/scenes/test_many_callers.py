@@ -11,7 +11,7 @@ from timing_vectors import FORMULAS, FURTHER, LEASES
 
 NOT_YET: set[str] = set()
 # Go's calls take their connections from the application's pool.
-WITH_A_POOL = plays("postgresql", "sql", without=cast.GO | NOT_YET, also={"java"})
+WITH_A_POOL = plays("postgresql", "sql", without=cast.GO, also={"java"})
 LEASE = 12000  # the longest whose calls have the shortest deadline
 DEADLINE, PAUSE_AFTER_BREAK = (FORMULAS[name][LEASES.index(LEASE)] / 1000
                                for name in ("call_deadline", "growth_pause_after_break"))
@@ -30,7 +30,7 @@ def overlap(actor):
     return True
 
 
-@plays("postgresql", "sql", without=NOT_YET, also={"java"})
+@plays("postgresql", "sql", also={"java"})
 def test_a_free_key_does_not_wait_for_a_blocked_call(behind_proxy):
     a, proxy = behind_proxy()
     blocked, = block(proxy, a, 1)

@@ -275,7 +275,7 @@ def test_a_key_of_the_session_itself_is_polled_slowly(stage):
     assert first.answer() == "2"  # long before a renewal could report the loss
 
 
-@plays("postgresql", "sql", without=cast.GO)
+@plays("postgresql", "sql", without=cast.GO, also={"java"})
 def test_a_free_key_does_not_wait_behind_polls(stage):
     a = Busy(stage)
     for key in itertools.islice(KEYS, 8):
