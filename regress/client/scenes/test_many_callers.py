@@ -9,7 +9,6 @@ from client.scenes.scene_stage import holds_for, plays, stage_on
 from program import wait_until
 from timing_vectors import FORMULAS, FURTHER, LEASES
 
-NOT_YET: set[str] = set()
 # Go's calls take their connections from the application's pool.
 WITH_A_POOL = plays("postgresql", "sql", without=cast.GO, also={"java"})
 LEASE = 12000  # the longest whose calls have the shortest deadline
