@@ -42,8 +42,10 @@ const owned = {
 
 async function prepare(kind, key) {
   const owner = await session.acquire(NAMESPACE, key);
-  if (kind === 'read') await owner.append(key);
-  if (kind === 'get') await owner.put('name', key);
+  await owner.use(async () => { // The hook warns of an owner that is never current.
+    if (kind === 'read') await owner.append(key);
+    if (kind === 'get') await owner.put('name', key);
+  });
   return owner;
 }
 
