@@ -54,12 +54,11 @@ final class LeaseCases extends Handler {
   private final Key key;
   private final ExecutorService threads;
 
-  private LeaseCases(String url) throws ReflectiveOperationException {
+  private LeaseCases(String url) {
     this.url = url;
     fence = new Fence(this::connect, HOUR, null);
     key = fence.key("app", "k");
-    threads =
-        (ExecutorService) Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
+    threads = Executors.newVirtualThreadPerTaskExecutor();
   }
 
   public static void main(String[] arguments) throws Exception {
