@@ -48,7 +48,7 @@ def test_under_quorum(pair, name):
     """Memory is measured in one context, in which a reply is held for every repetition."""
     context = CONTEXTS[name]
     if name == "pipeline" and int(pair.ask("SHOW server_version_num")) >= 180000:
-        context = context._replace(scope=BLOCK)  # see docs/limits.md
+        context = context._replace(scope=BLOCK)  # see docs/internals/commit-check.md
     renew_database(pair, "quorum")
     check(pair, context, table_under("quorum"), cell=PgCell if name == "autocommit" else BriefCell)
 

@@ -42,7 +42,7 @@ def test_every_call_in_a_loop(failures):
 def check_context(host, failures, name, cell):
     context = CONTEXTS[name]
     if name == "pipeline" and int(host.sql("SHOW server_version_num")) >= 180000:
-        context = context._replace(scope=BLOCK)  # see docs/limits.md
+        context = context._replace(scope=BLOCK)  # see docs/internals/commit-check.md
     left_out = TRIPS_THE_SERVER.get(name, []) if host.sql("SHOW debug_assertions") == "on" else []
     table = {row: CALLS[row] for row in CALLS if row not in left_out}
     if failed := failures(context, table, cell=cell):
@@ -72,7 +72,7 @@ def test_every_call(host, failures, name):
     pytest.param(name, marks=() if name == "procedure" else pytest.mark.long)
     for name in pg_contexts.ROUTINES])
 def test_every_call_in_a_new_session(failures, name):
-    # That row is a PL/pgSQL function: see docs/limits.md.
+    # That row is a PL/pgSQL function: see docs/internals/commit-check.md.
     table = {row: CALLS[row] for row in CALLS if (name, row) != ("in_query_of_loop", "copy")}
     if failed := failures(CONTEXTS[name], table, cell=pg_cell.NewSessionCell):
         pytest.fail(failed, pytrace=False)

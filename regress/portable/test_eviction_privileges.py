@@ -53,7 +53,7 @@ def test_the_doctor_says_what_evicts_a_member_of_the_writer(scene, sql_server):
 
 
 def test_the_grant_is_only_for_several_login_roles_and_runs_as_written(scene, sql_server):
-    manual = (TOP / "docs/operations/managed.md").read_text()
+    manual = (TOP / "docs/operations/eviction.md").read_text()
     grant, = re.findall(r"^DO .*?\$\$;$", manual, re.M | re.S)
     reported = "SELECT object FROM fence.fence_doctor() WHERE problem ~ 'cannot evict' ORDER BY 1"
     with sql_server.without_grant():
