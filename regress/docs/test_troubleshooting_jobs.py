@@ -46,5 +46,10 @@ def test_a_failed_run(it):
     # The history omits a run of less than a second.
     failed = it.run("web-1", "report", "--tick", 1, "--", "sh", "-c", "sleep 1.1; exit 1")
     assert (failed.process.wait(LONGEST), failed.said()) == (1, "")
+    printed = it.types().splitlines()
+    title, names, _ = it.take("text").splitlines()
+    at = printed.index(title)
+    assert printed[at + 1].split() == names.split()
+    assert dict(zip(names.split(), printed[at + 2].split()))["failed"] == "yes"
     assert it.first_command(HISTORY, "label", "cause") == [("web-1", "released")]
     it.job(1).wait_until_it_says("ok ran")
