@@ -1,4 +1,4 @@
-"""A database in use moves to another server with pglogical, by the blocks of the manual."""
+"""A database in use moves to another server with pglogical, by the blocks of its recipe."""
 import subprocess
 from typing import Iterator
 
@@ -45,7 +45,7 @@ def two_servers_with_pglogical(provider: SqlServer) -> Iterator[list[SqlServer]]
 
 def step(database: Database, words: str, old: Database, new: Database) -> None:
     dsn = {"old": old.server.dsn(dbname=old.name), "new": new.server.dsn(dbname=new.name)}
-    block = printed("tools.md", words)
+    block = printed("../../examples/recipes/pglogical/README.md", words)
     command = ["bash", "-eo", "pipefail"] if "pg_dump" in block else [
         "psql", "-Xv", "ON_ERROR_STOP=1", *(f"--set={name}={one}" for name, one in dsn.items()),
         database.server.dsn(dbname=database.name)]
