@@ -1,13 +1,17 @@
-"""Holders that follow "What a holder does" in guide/locks.md, in plain SQL."""
+"""The simplest holder of guide/locks.md as printed, and holders that follow its further steps."""
 import itertools
 import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
+import transcript
 from databases import answer, one, open_database
+from docs import psql_session
+from manual import statements
 from program import wait_until
 
+GUIDE = transcript.TOP / "docs/guide/locks.md"
 TURNS = 12
 
 
@@ -52,3 +56,33 @@ def test_three_holders_take_turns_without_a_refusal_or_a_lost_update(place, data
     with ThreadPoolExecutor(3) as threads:
         committed = sum(threads.map(hold, [place] * 3, [itertools.count()] * 3))
     assert one(database, "SELECT cents FROM account") == committed >= TURNS
+
+
+def test_three_of_the_printed_holders_lose_no_update(page_server, tmp_path):
+    for _, sql, _ in statements(GUIDE, "PostgreSQL"):
+        page_server.sql(sql)
+    program, = psql_session.sessions(GUIDE)
+    definitions, _ = program.text.split("if __name__")
+    rival = program._replace(text=definitions + """
+holder = Holder("a-1")
+while True:
+    print("stored", holder.deposit(1))
+    if holder.db.execute("SELECT to_regclass('the_end')").fetchone()[0]:
+        break
+""")
+    with ThreadPoolExecutor(3) as threads:
+        runs = [threads.submit(psql_session.run_python, rival, page_server, tmp_path)
+                for _ in range(3)]
+        tokens = set()
+
+        def has_changed_hands_often():
+            tokens.add(page_server.sql("SELECT token FROM fence.delegations"))
+            return len(tokens) > 6
+
+        try:
+            wait_until(has_changed_hands_often)
+        finally:
+            page_server.sql("CREATE TABLE the_end()")
+    said = "".join(run.result() for run in runs)
+    assert "Traceback" not in said and "refused" in said
+    assert page_server.sql("SELECT cents FROM account") == str(said.count("stored"))
