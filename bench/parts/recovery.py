@@ -1,6 +1,6 @@
 """The time from a fault to the next committed write, and stale writes, beside other leaders.
 
-RECOVERY_FAULTS='kill hang' selects faults. docs/recovery.md has the method."""
+RECOVERY_FAULTS='kill hang' selects faults. bench/README.md has the method."""
 # The modules of bench/ have no annotations and are not on the path that mypy searches.
 # mypy: disable-error-code=import
 import contextlib

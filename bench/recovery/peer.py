@@ -1,6 +1,6 @@
 """Leaders without Fence. KIND is advisory, checked, unchecked or etcd; turns.py has the protocol.
 
-docs/recovery.md says whose advice each follows. All of them try again after a second."""
+bench/README.md says whose advice each follows. All of them try again after a second."""
 import base64
 import contextlib
 import http.client

@@ -50,7 +50,7 @@ def test_the_round_trips_of_transactions(place, database, engine, client):
     ("node", "sql")])
 def test_the_round_trips_with_the_hook_are_those_of_the_manual(place, database, framework):
     database.rows(trips.TABLE)
-    page = (variant.TOP / "docs/performance.md").read_text(encoding="utf-8")
+    page = (variant.TOP / "bench/README.md").read_text(encoding="utf-8")
 
     found = trips.count(trips.hooked_programs(variant.built(""))[framework], place[1],
                         trips.HOOKED_CALLS)
