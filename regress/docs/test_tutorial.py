@@ -19,10 +19,9 @@ DONE = "-- done --"
 
 
 def on_the_sql_edition(text):
-    """The page with the two changes that it asks of such a reader."""
-    new, old, step = re.search(r"run `([^`]+)` in place of\s+`([^`]+)`\. Skip step (\d)",
-                               text).groups()
-    return re.sub(rf"^## {step}\. .*?(?=^## )", "", text.replace(old, new), flags=re.M | re.S)
+    """The page with the change that it asks of such a reader."""
+    new, old = re.search(r"run `([^`]+)` in place of\s+`([^`]+)`", text).groups()
+    return text.replace(old, new)
 
 
 class Reader:
@@ -49,10 +48,6 @@ class Reader:
             printed = "\n".join(filter(None, iter(psql.answer, DONE)))
             assert transcript.shows("\n".join(re.findall("--> (.*)", sql)), printed), sql + printed
 
-    def start_worker(self):
-        # The page does not show the client's log, whose lines depend on the reader's pace.
-        return self.bash(f"exec 2>>log {self.take('sh')}")
-
     def sees(self, worker):
         assert transcript.shows(self.take("text"), f"{worker.answer()}\n"), worker.said()
 
@@ -72,18 +67,20 @@ def test_the_tutorial(kind, user, text, start, tmp_path):
         psql = reader.run()
         reader.paste_sql(psql)
 
-        a = reader.start_worker()
+        reader.sees(reader.run())
+        reader.paste_sql(psql)
+
+        a = reader.run()
         reader.sees(a)
-        b = reader.start_worker()
-        a.freeze()
+        b = reader.run()
         reader.sees(b)
-        a.thaw()
         for worker in a, b:
             worker.order("")
             reader.sees(worker)
         assert [worker.process.wait(LONGEST) for worker in (a, b)] == [0, 0]
 
-        reader.paste_sql(psql)
+        reader.sees(reader.run())
+
         psql.order(r"\q")
         assert psql.process.wait(LONGEST) == 0
         cleaning = reader.run()
