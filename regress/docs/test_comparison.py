@@ -1,5 +1,6 @@
-"""The steps of comparison.md for moving an existing lock, with a process that is paused."""
+"""The guide's steps for moving a lock that outlasts its transaction, with a paused process."""
 from contextlib import closing
+from itertools import dropwhile
 
 import pytest
 import transcript
@@ -8,7 +9,7 @@ from manual import statements
 from places import AND_SQL_EDITION, NOT_ON_SQLITE
 from program import wait_until
 
-PAGE = transcript.TOP / "docs/comparison.md"
+PAGE = transcript.TOP / "docs/guide/transaction-locks.md"
 
 
 class Process:
@@ -47,7 +48,8 @@ class Process:
 
 
 def printed(database):
-    return [sql for _, sql, _ in statements(PAGE, "SQLite" if database.is_sqlite else "PostgreSQL")]
+    page = [sql for _, sql, _ in statements(PAGE, "SQLite" if database.is_sqlite else "PostgreSQL")]
+    return list(dropwhile(lambda sql: "old_lock" not in sql, page))
 
 
 @pytest.fixture(name="processes")
