@@ -182,7 +182,9 @@ def test_sqlite(place, database, driver, journal):
 def test_the_guide_finds_the_code_as_the_programs_do():
     guide = (variant.TOP / "docs/guide/drivers.md").read_text(encoding="utf-8")
     section = guide.split("\n## Finding the error code")[1].split("\n## ")[0]
-    rows = [re.findall(r"`([^`{]+)`", row) for row in section.split("\n| ")[2:]]
+    without_a_program = re.search(r"for each driver in .*, except (\w+)\.", guide)[1]
+    rows = [re.findall(r"`([^`{]+)`", row) for row in section.split("\n| ")[2:]
+            if not row.startswith(without_a_program)]
     programs = [path.read_text(encoding="utf-8") for path in (HERE / "programs").iterdir()]
 
     assert len(rows) == len(programs)
