@@ -92,6 +92,7 @@ nav:
       - docs/operations/monitoring.md
       - docs/operations/troubleshooting.md
       - docs/operations/privileges.md
+      - docs/operations/eviction.md
       - docs/operations/failover.md
       - docs/operations/backup.md
       - docs/operations/upgrade.md
@@ -132,4 +133,5 @@ nav:
   - For contributors:
       - CONTRIBUTING.md
       - docs/internals/README.md
+      - bench/README.md
       - SECURITY.md
