@@ -48,7 +48,8 @@ def built(trial):
     for path in static, library:
         run("install", "-D", shutil.which("true"), path, cwd=trial)
     run("make", f"--assume-old={static}", "--assume-old=library-linux-x64", "PLATFORMS=linux-x64",
-        "LICENSES=LICENSE", "package-clients", "package-command", "package-pgxn", cwd=trial)
+        "LICENSES=LICENSE", f"PYTHON={sys.executable}", "package-clients", "package-command",
+        "package-pgxn", cwd=trial)
     return trial / "build/packages"
 
 
@@ -133,6 +134,17 @@ def test_the_wheels_have_the_address_and_pass_twine(built):
 def test_an_npm_package_names_the_repository_as_provenance_requires(built, name):
     manifest = json.loads(packed(built / f"{name}-{VERSION}.tgz", "package.json"))
     assert manifest["repository"]["url"] == f"git+{ADDRESS}.git"
+
+
+def test_the_workflow_leaves_each_npm_package_for_approval(built):
+    """The job's own command, as a dry run without a network."""
+    job = pytest.importorskip("yaml").safe_load(WORKFLOW.read_text())["jobs"]["npm"]
+    for name in job["strategy"]["matrix"]["package"]:
+        command = job["steps"][-1]["run"].replace("${{ matrix.package }}", name)
+        said = run("bash", "-ec", command, cwd=built, GITHUB_REF_NAME=TAG,
+                   npm_config_dry_run="true", npm_config_offline="true",
+                   npm_config_update_notifier="false")
+        assert f"+ {name}@{VERSION} (staged)" in said
 
 
 def test_the_packaged_readme_links_to_the_files_of_the_tag(built, trial):
