@@ -47,12 +47,12 @@ jobs:
           apt-get update -q
           DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends git ca-certificates
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0  # tests build earlier releases from the history
           persist-credentials: false
       # Debian's toolchains are too old, and scripts/deps needs micromamba for other servers.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           environment-file: .github/toolchains.yml
           init-shell: none
@@ -66,18 +66,18 @@ jobs:
     container: debian:12
     steps:
       - run: apt-get update -q && apt-get install -y -q --no-install-recommends bzip2 ca-certificates
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       # Debian's toolchains are too old, and scripts/deps needs micromamba for other servers.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           environment-file: .github/toolchains.yml
           init-shell: none
       - run: echo "$MAMBA_ROOT_PREFIX/envs/toolchains/bin" >>"$GITHUB_PATH"
       - run: scripts/deps cross
       - run: make -s -j"$(nproc)" package-clients PLATFORMS='darwin-arm64 darwin-x64'
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: macos-wheels
           path: build/packages/*macosx*.whl
@@ -86,21 +86,21 @@ jobs:
   # The only place where a macOS library runs.
   macos:
     needs: wheels
-    runs-on: macos-14
+    runs-on: macos-26
     timeout-minutes: 30
     defaults:
       run:
         shell: bash -el {0}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: macos-wheels
           path: wheels
       # The system's Python cannot load SQLite extensions.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           environment-name: test
           create-args: python=3.15 pip make
@@ -121,11 +121,11 @@ jobs:
     container: debian:12
     steps:
       - run: apt-get update -q && apt-get install -y -q --no-install-recommends bzip2 ca-certificates
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       # Debian's toolchains are too old, and scripts/deps needs micromamba for other servers.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           environment-file: .github/toolchains.yml
           init-shell: none
@@ -134,7 +134,7 @@ jobs:
       - id: release
         run: packaging/may-publish "$GITHUB_REF_NAME" "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" >>"$GITHUB_OUTPUT"
       - run: make packages
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: fence-${{ github.ref_name }}
           path: build/packages/
@@ -154,12 +154,13 @@ jobs:
     permissions:
       id-token: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: fence-${{ github.ref_name }}
       - run: mkdir dist && mv ${{ matrix.package }}-*.whl dist
       - uses: pypa/gh-action-pypi-publish@release/v1
 
+  # A maintainer then approves each package on npm. npm tries a trusted publisher before the token.
   npm:
     needs: packages
     if: needs.packages.outputs.publish == 'yes'
@@ -173,16 +174,16 @@ jobs:
     permissions:
       id-token: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: fence-${{ github.ref_name }}
       - id: default
         run: echo "registry=$(npm config get registry)" >>"$GITHUB_OUTPUT"
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
           registry-url: ${{ steps.default.outputs.registry }}
-      - run: npm publish --provenance --access public "./${{ matrix.package }}-${GITHUB_REF_NAME#v}.tgz"
+      - run: npm stage publish --provenance --access public "./${{ matrix.package }}-${GITHUB_REF_NAME#v}.tgz"
         env:
           NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
 
@@ -194,16 +195,16 @@ jobs:
     timeout-minutes: 45
     environment: maven
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-java@v4
+      - uses: actions/setup-java@v6
         with:
           distribution: temurin
           java-version: 25
           server-id: central
-          server-username: CENTRAL_USERNAME
-          server-password: CENTRAL_PASSWORD
+          server-username-env-var: CENTRAL_USERNAME
+          server-password-env-var: CENTRAL_PASSWORD
       - run: mvn -B -ntp -f client/java -P central deploy
         env:
           CENTRAL_USERNAME: ${{ secrets.CENTRAL_USERNAME }}
@@ -219,7 +220,7 @@ jobs:
     environment: pgxn
     permissions: {}
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: fence-${{ github.ref_name }}
       # The action validates this file, and uploads the archive of that name and version.
@@ -238,23 +239,23 @@ jobs:
       contents: read
       packages: write
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       # Without a registry, the login would send GitHub's token to Docker's.
       - if: vars.IMAGE_REGISTRY == ''
         run: echo 'set the variable IMAGE_REGISTRY; see CONTRIBUTING.md' && exit 1
-      - uses: docker/login-action@v3
+      - uses: docker/login-action@v4
         with:
           registry: ${{ vars.IMAGE_REGISTRY }}
           username: ${{ github.actor }}
           password: ${{ github.token }}
-      - uses: docker/metadata-action@v5
+      - uses: docker/metadata-action@v6
         id: image
         with:
           images: ${{ vars.IMAGE_REGISTRY }}/${{ github.repository }}
           tags: type=semver,pattern={{version}}
-      - uses: docker/build-push-action@v6
+      - uses: docker/build-push-action@v7
         with:
           context: .
           pull: true
@@ -271,5 +272,5 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: git push origin "HEAD:refs/tags/client/go/$GITHUB_REF_NAME"
