@@ -4051,7 +4051,7 @@ END $$;
 -- Waits until no earlier waiter is left, and returns the number of campaigns that are still ahead.
 --
 -- It blocks on the earlier ticket if it can. A caller of fence_acquire polls if that could complete
--- a deadlock, because it promises ZF016 and not 40P01. Any caller polls while a campaign is ahead,
+-- a deadlock, so that this wait causes no 40P01. Any caller polls while a campaign is ahead,
 -- to see it leave, and after wait_ms, so that it is refused as soon as the key has an owner.
 CREATE OR REPLACE FUNCTION fence_internal.wait_until_first(asked fence_internal.request,
   earlier integer,
