@@ -53,9 +53,10 @@ def test_calls_open_further_connections_up_to_a_limit(behind_proxy, limit):
 
 
 @WITH_A_POOL
-def test_idle_further_connections_close(stage, behind_proxy):
+def test_each_caller_adds_one_connection_and_idle_ones_close(stage, behind_proxy):
     a, proxy = behind_proxy()
     calls = block(proxy, a, 6)
+    holds_for(0.3, lambda: logins(proxy) == 1 + 6)
     began = time.monotonic()
     proxy("free")
     assert [call.answer() for call in calls] == ["1"] * 6

@@ -191,8 +191,9 @@ class Pool:
     def needs_growth(self) -> bool:
         # Without its synchronous standby, the server keeps the backend of each call that has hung.
         for_calls = now() >= self.grow_for_calls_at
-        return (now() >= self.grow_at and not self.closed
-                and any(for_calls or not one.takes_main for one in self.slots.line[:]))
+        unserved = sum(not one.connection and (for_calls or not one.takes_main)
+                       for one in self.slots.line[:])
+        return now() >= self.grow_at and not self.closed and unserved > self.slots.count_idle()
 
     async def grow(self) -> None:
         """Opens further connections while there is a line. Nobody depends on any of them."""

@@ -128,6 +128,9 @@ class Slots:
     def has_room(self) -> bool:
         return sum(bool(one.db) or one in self.users for one in self.shared) < self.most_shared
 
+    def count_idle(self) -> int:
+        return sum(bool(one.db) and one not in self.users for one in self.shared)
+
     def has_too_many_idle(self) -> bool:
         return sum(bool(one.db) and not one.busy for one in self.spare) > MOST_KEPT
 
