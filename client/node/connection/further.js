@@ -68,13 +68,34 @@ class Further {
   /** @param {Admit} admit */
   withdraw(admit) { this.#waiting.delete(admit); }
 
+  get #hasOpen() { return this.#all.values().some(({ db }) => db); }
+
+  /**
+   * After a transaction's login has failed, takes its connection back if there are others to wait
+   * for, and returns whether it has.
+   * @param {Connection} connection
+   */
+  takeBackRefused(connection) {
+    if (!this.#hasOpen) return false;
+    this.#pauseGrowth();
+    this.giveBack(connection);
+    return true;
+  }
+
+  #pauseGrowth() {
+    this.#growsAt = Math.max(this.#growsAt, now() + GROWTH_PAUSE);
+    // A timer can fire a millisecond early.
+    setTimeout(() => this.#serve(), GROWTH_PAUSE + 2).unref();
+  }
+
   #serve() {
     // Without its synchronous standby, the server keeps the backend of each call that has hung.
     const mayGrow = now() >= this.#growsAt && !this.#hasBroken();
+    const isRefused = now() < this.#growsAt && this.#hasOpen;
     let calls = 0;
     for (const [admit, use] of this.#waiting) {
       if (this.full) return;
-      const connection = use === 'call' ? this.#popIdle() : this.take();
+      const connection = use === 'call' || isRefused ? this.#popIdle() : this.take();
       if (connection) {
         this.#counted.add(connection);
         this.#waiting.delete(admit);
@@ -92,7 +113,7 @@ class Further {
     connection.dialer = new Dialer();  // its failure is no outage, and no refused login
     await connection.prepare().catch(() => {
       connection.close();
-      this.#growsAt = Math.max(this.#growsAt, now() + GROWTH_PAUSE);
+      this.#pauseGrowth();
     });
     connection.dialer = dialer;
     this.#growing -= 1;
@@ -130,7 +151,7 @@ class Further {
   /** Gives way to the renewals, whose login may have been refused because the server is full. */
   giveWay() {
     this.#keepsAt = now() + GROWTH_PAUSE;
-    this.#growsAt = Math.max(this.#growsAt, this.#keepsAt);
+    this.#pauseGrowth();
     this.closeIdle();
   }
 

@@ -52,8 +52,9 @@ class SessionState {
     this.calls = this.pool.calls;
     const { further } = this.pool;
     this.waiters = new Waiters(() => Math.max(Math.floor(further.mostForCalls / 2), 1));
-    this.connectionWaits = new ConnectionWaits(
-      () => `maxConnections is ${maxConnections}, which leaves ${further.most} for transactions`);
+    this.connectionWaits = new ConnectionWaits(() => further.full
+      ? `maxConnections is ${maxConnections}, which leaves ${further.most} for transactions`
+      : 'a further login has failed, perhaps because the server has no connection to spare');
     this.renewal = new Renewal(this);
     this.releases = new ReleaseQueue(this);
     setMaxListeners(0, this.closing);

@@ -1,6 +1,7 @@
 'use strict';
 // Which connection an owner's transaction gets, and what it waits for.
 const { setImmediate: nextTurn } = require('node:timers/promises');
+const { unlessAborted } = require('../clock');
 const { transacting } = require('../lease/scope');
 /** @import { Connection } from '../connection/connection' */
 /** @import { ConnectionWaits } from '../lease/connection_waits' */
@@ -34,10 +35,23 @@ async function waitIn(line, lease, waits) {
   return wait;
 }
 
+/**
+ * Tries to log in. The error is not needed, because the transaction would meet it again.
+ * @param {Connection} connection @param {Lease} lease
+ */
+const isRefused = (connection, { signal }) => unlessAborted(connection.open(), signal)
+  .then(() => false, () => {
+    connection.close();
+    return true;
+  });
+
 /** @param {Lease} lease @returns {Borrowed} */
 async function withinLimit(lease) {
   const { pool: { further }, connectionWaits: waits } = lease.session;
   const connection = await waitIn(further, lease, waits);
+  if (!connection.db && await isRefused(connection, lease) && further.takeBackRefused(connection)) {
+    return withinLimit(lease);
+  }
   waits.holders.add(lease);
   return [connection, () => {
     waits.holders.delete(lease);

@@ -63,6 +63,31 @@ class Channel::Turn {
     has_connected_ = true;
   }
 
+  // For a transaction, after await(): tries to make sure that it has a connection. Returns false if
+  // its login has failed, and it is back in the line to wait for a connection that is in use.
+  bool connect_or_rejoin(const Terms& terms) {
+    try {
+      if (!connection) {
+        channel_->pool_->reserve(terms);
+      }
+      return true;
+    } catch (const ConnectFailure&) {
+      const std::lock_guard lock(channel_->mutex_);
+      connection = channel_->pool_->idle.take();  // One may have become free meanwhile.
+      if (connection) {
+        return true;
+      }
+      vacate();
+      channel_->line_.push_front(this);
+      if (!channel_->has_users()) {
+        throw;
+      }
+      channel_->refused_until_ = now() + growth_pause;
+      channel_->pause_growth(growth_pause);
+      return false;
+    }
+  }
+
   // True unless the line already has a long wait, so that a backlog is logged once.
   bool note_long_wait() {
     const std::lock_guard lock(channel_->mutex_);
@@ -183,16 +208,19 @@ void Channel::transact(const std::optional<Statement>& assertion, const Work& wo
                        const std::function<void()>& waiting) {
   Turn turn(this, Turn::Use::transaction, {});
   const Instant logs_at = now() + long_wait;
-  turn.await([&] {
+  const auto wait_and_log = [&] {
     waiting();
     if (now() >= logs_at && turn.note_long_wait()) {
       const std::string line =
-          "a transaction is waiting for a connection, because all that max_connections allows are "
-          "in use; hint: raise max_connections, or shorten the transactions";
+          "a transaction is waiting for a connection, because all that max_connections or the "
+          "server allows are in use; hint: allow more, or shorten the transactions";
       run_reported([&] { (log ? log : log_to_stderr)(line); }, nullptr);
     }
-  });
+  };
   terms.reserved = &turn.connection;
+  do {
+    turn.await(wait_and_log);
+  } while (further.most > 0 && !turn.connect_or_rejoin(terms));
   terms.on_broken_off = [&] { turn.leave(); };
   pool_->transact(assertion, work, terms);
 }
@@ -220,6 +248,11 @@ bool Channel::is_full() const {
   return calls + growing_ + (further.counts_transactions ? transacting_.size() : 0) >= further.most;
 }
 
+// A call that is still connecting has no connection to pass on.
+bool Channel::has_users() const {
+  return !transacting_.empty() || sending_.size() > (connecting_ ? 1 : 0);
+}
+
 // Admits those of the line that can go on, and opens a connection for each call that is left.
 void Channel::serve() {
   const bool gives_way = now() < gives_way_until_;
@@ -234,7 +267,8 @@ void Channel::serve() {
     }
     // Until the pool is open, its idle connection is the opening's.
     std::unique_ptr<Connection> idle = pool_->is_open() ? pool_->idle.take() : nullptr;
-    if (idle || is_exempt || !turn->is_call()) {
+    const bool may_log_in = turn->is_call() ? is_exempt : now() >= refused_until_ || !has_users();
+    if (idle || may_log_in) {
       turn->admit(place, std::move(idle));
     } else if (++unserved > growing_ && !connecting_ && now() >= grows_at_) {
       grow();

@@ -57,6 +57,7 @@ class Channel : public std::enable_shared_from_this<Channel> {
 
   // These need the mutex.
   bool is_full() const;
+  bool has_users() const;
   void serve();
   void grow();
   void pause_growth(Duration time);
@@ -76,6 +77,7 @@ class Channel : public std::enable_shared_from_this<Channel> {
   size_t growing_ = 0;       // logins in the background
   bool connecting_ = false;  // a call is, and in an outage one attempt at a time is enough
   Instant grows_at_;
+  Instant refused_until_;  // until then, transactions wait for a connection that is in use
   std::list<Login> logins_;
   std::condition_variable login_ended_;
   Instant gives_way_until_;

@@ -198,6 +198,30 @@ def test_a_transaction_waits_for_a_connection_while_its_key_is_owned(stage, behi
     assert re.search("max_?connections", line, re.I) and "stalled" not in a.said()
 
 
+@pytest.mark.parametrize("limit", [None, 6])
+@WITH_A_POOL
+def test_a_transaction_whose_login_is_refused_waits_for_a_connection(stage, behind_proxy, limit):
+    a, proxy = behind_proxy(keys=4, max_connections=limit)
+    first = a.send("write k0 x pause").paused()
+    proxy("refuse 53300 too many connections for role")
+    others = [a.send(f"write k{n} x") for n in range(1, 4)]
+    wait_until(lambda: proxy("refused"))
+    holds_for(0.3, lambda: not any(other.reply() for other in others))
+
+    assert [first.go(), *(other.answer() for other in others)] == ["ok"] * 4
+    assert stage.notes() == ["x"] * 4
+
+
+@WITH_A_POOL
+def test_it_fails_if_there_is_none_to_wait_for(stage, behind_proxy):
+    a, proxy = behind_proxy(keys=3)
+    proxy("refuse 53300 too many connections for role")
+    proxy("cut")
+    writes = [a.send(f"write k{n} x") for n in range(3)]
+
+    assert [write.answer() for write in writes] == ["connection_lost"] * 3 and not stage.notes()
+
+
 @WITH_A_POOL
 def test_work_that_hangs_loses_its_connection_with_its_key(stage, behind_proxy):
     a, _ = behind_proxy(keys=2, max_connections=3, lease=9000)

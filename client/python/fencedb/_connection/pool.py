@@ -128,7 +128,7 @@ class Pool:
         request = Request(self.slots.caller(), self.single or not (lend or spare), spare)
         try:
             await self.settle_interrupted(limit)
-            self.slots.join(request)
+            self.slots.join(request, is_refused=now() < self.grow_at)
             if not (connection := self.slots.serve(request)):
                 with waiting():
                     connection = await self.wait_in_line(request, limit, give_up)
@@ -136,7 +136,14 @@ class Pool:
             self.slots.leave_line(request)
             self.told &= bool(self.slots.line)
             await self.ping_if_stale(connection)
-            await self.prepare(connection, limit, give_up, asked_at)
+            try:
+                await self.prepare(connection, limit, give_up, asked_at)
+            except ConnectionLost:
+                if give_up() or not self.slots.can_wait(request):
+                    raise
+                self.grow_at = now() + GROWTH_PAUSE
+                self.slots.free_all_of(request)
+                return await self.take(limit, give_up, lend, spare, waiting)
             connection.lent = lend
             if lend and connection is self.main:  # calls no longer wait for it
                 self.slots.wake_next()
@@ -175,8 +182,9 @@ class Pool:
             elif now() >= began + LONG_WAIT and not self.told:
                 self.told = True
                 warn("a transaction has been waiting for a connection for %s s, because all that"
-                     " the session could open under max_connections=%s are in use; shorten its"
-                     " transactions, or allow more", LONG_WAIT, self.slots.most_shared + 2)
+                     " the session could open %s are in use; shorten its transactions, or allow"
+                     " more", LONG_WAIT, f"under max_connections={self.slots.most_shared + 2}"
+                     if self.slots.limited else "until a login failed")
             if request in self.slots.line[:1] and self.may_grow():
                 self.growing = Detached(self.grow)
                 await self.growing.start(self.runtime)

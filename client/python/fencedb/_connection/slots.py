@@ -17,8 +17,9 @@ enclosing: ContextVar[tuple[Request, ...]] = ContextVar("fencedb_transactions", 
 
 class Request:
     def __init__(self, caller: object = None, takes_main: bool = False,
-                 may_exceed: bool = False) -> None:
-        self.caller, self.takes_main, self.may_exceed = caller, takes_main, may_exceed
+                 never_waits: bool = False) -> None:
+        self.caller, self.takes_main = caller, takes_main
+        self.may_exceed = self.never_waits = never_waits
         self.sleepers: list[Callable[[], object]] = []
         self.connection: Connection | None = None  # until it is given back
 
@@ -63,11 +64,13 @@ class Slots:
                 or may_share and self.claim_closed(request, self.shared)
                 or self.claim_closed(request, self.spare))
 
-    def join(self, request: Request) -> None:
+    def join(self, request: Request, is_refused: bool) -> None:
+        """If a further login `is_refused` lately, transactions wait as they do under a limit."""
         if not request.takes_main:
             # A transaction inside another must not wait, or two of them would wait for ever.
             outer = [one for one in enclosing.get() if one.connection]
-            request.may_exceed |= bool(outer) or not self.limited
+            request.never_waits |= bool(outer) or not self.most_shared
+            request.may_exceed = request.never_waits or not (self.limited or is_refused)
             enclosing.set((*outer, request))
         if not request.may_exceed:
             self.line.insert(0 if self.is_used_by_caller() else len(self.line), request)
@@ -82,12 +85,20 @@ class Slots:
             return self.claim_at_once(request)
         if request is self.first_call() and self.claim(request, [self.main]):
             return self.main
-        among = self.shared + self.spare if self.most_shared and not self.limited else self.shared
-        if request in self.line[:1] and not self.claim_open(request, among):
+        if request in self.line[:1] and not self.claim_open(request, self.for_line()):
             # With no connection to wait for, a transaction must learn why none can be opened.
-            if not (request.takes_main or any(one.db or one.busy for one in self.shared)):
+            if not (request.takes_main or any(one.db or one.busy for one in self.for_line())):
                 self.claim_closed(request, self.shared)
         return request.connection
+
+    def for_line(self) -> list[Connection]:
+        """The further connections that those in the line may take."""
+        return self.shared + self.spare if self.most_shared and not self.limited else self.shared
+
+    def can_wait(self, request: Request) -> bool:
+        """Whether a transaction that could not log in has an open connection to wait for."""
+        return (not (request.takes_main or request.never_waits)
+                and any(one.db for one in self.for_line()))
 
     def leave_line(self, request: Request) -> None:
         with suppress(ValueError):
