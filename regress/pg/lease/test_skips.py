@@ -1,4 +1,4 @@
-"""How try_fence_lock skips a held key without reading pg_locks: by the holder's period lock."""
+"""How the SQL edition skips a held key without reading pg_locks: by its holder's period lock."""
 from typing import Any
 
 import pytest
