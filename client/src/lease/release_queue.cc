@@ -102,9 +102,9 @@ void SessionState::retry_releases() {
   }
 }
 
-void SessionState::send_queued_releases() {
+void SessionState::send_queued_releases(ReleaseQueue* queue) {
   constexpr size_t most = 100;  // in one transaction, which takes a lock for each
-  for (std::vector<Release> next; !(next = pool->release_queue.take(most)).empty();) {
+  for (std::vector<Release> next; !(next = queue->take(most)).empty();) {
     send_releases(next);
   }
 }

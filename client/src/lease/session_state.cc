@@ -113,16 +113,23 @@ void SessionState::close() {
     closed_ = true;
     owned.swap(owned_);
   });
+  // Another session could take these from the pool's queue, and send them after this has returned.
+  ReleaseQueue own;
   for (const auto& owner : owned) {
     if (const std::optional<Release> release = owner->stop()) {
-      pool->release_queue.add({*release});
+      own.add({*release});
     }
   }
   // Before the statements, so that on_lost has stopped the work when a successor begins.
   threads_.join();
   if (!for_one_key) {
-    run_reported([this] { send_queued_releases(); }, options.on_error);
+    const auto send = [&] {
+      send_queued_releases(&own);
+      send_queued_releases(&pool->release_queue);
+    };
+    run_reported(send, options.on_error);
   }
+  pool->release_queue.add(own.take(owned.size()));
   channel->close();
 }
 

@@ -75,7 +75,7 @@ class SessionState : public ProcessLocal {
   void log_event(const std::optional<OutageEvent>& event) const;
   void note_loss(const std::shared_ptr<OwnerState>& owner, const Error& why);
   void report_loss(OwnerState* owner, const std::string& why) const;
-  void send_queued_releases();
+  void send_queued_releases(ReleaseQueue* queue);
   // With the mutex; then wakes the threads.
   void change(const std::function<void()>& what);
 

@@ -6,6 +6,7 @@ from pg.handovers import HOUR, evicts, session, wait_until_idle_for
 from pg.transaction_locks import begin, lock, try_lock
 
 EDITION = "sql"
+pytestmark = pytest.mark.sql_edition
 KEY_LOCK = "fence_internal.key_lock('n', {key})"
 # These periods last over four hours.
 PERIOD_LOCK = f"{KEY_LOCK} # (fence_internal.current_period(5) - %d)"
