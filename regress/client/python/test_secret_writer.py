@@ -43,8 +43,10 @@ def sentry_in_memory():
             tracker.sent += [item.get_bytes().decode() for item in envelope.items]
 
     tracker = Tracker(sentry_sdk)
+    # This integration would replace ThreadPoolExecutor.submit for all later tests of the process.
+    threads = pytest.importorskip("sentry_sdk.integrations.threading").ThreadingIntegration()
     sentry_sdk.init("http://key@sentry.invalid/1", transport=Memory, traces_sample_rate=1,
-                    attach_stacktrace=True)
+                    attach_stacktrace=True, disabled_integrations=[threads])
     with sentry_sdk.isolation_scope():
         yield tracker
     sentry_sdk.get_client().close()
