@@ -149,7 +149,7 @@ def test_a_broken_call_pauses_further_connections(stage, behind_proxy):
 
 @pytest.mark.long(but="node")
 @pytest.mark.expects_in_log("canceling wait for synchronous replication")  # C++ cancels its calls.
-@WITH_A_POOL
+@plays("postgresql", without=cast.GO, also={"java"})  # The SQL edition's stage has no superuser.
 def test_an_absent_synchronous_standby_does_not_fill_the_server(client, own, start):
     def name_standbys(names):
         stage.database.rows(f"ALTER SYSTEM SET synchronous_standby_names = '{names}'")
