@@ -77,6 +77,8 @@ enum class Layer {
   drop_cascade,        // SQLite: a DROP of another table changes no protected row unasserted
   load_repairs,        // SQLite: loading Fence protects a rebuilt table again
   file_moved,          // SQLite: a file that was moved or deleted is refused
+  served_format,       // tables of an older format are refused until they are upgraded
+  unbroken_read,       // Citus: a read in pages fails if a trim or a delete has overtaken it
   row_check,           // a row of a protected table is changed under its key only
   moved_row,           // a row that moves to another key needs that one, too
   owned_columns,       // a change to one of the owner's columns needs the row's key

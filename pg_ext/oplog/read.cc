@@ -1,5 +1,6 @@
 // Calls that read a key and change nothing.
 #include "core/base/argument.h"
+#include "core/base/layer.h"
 #include "core/base/number.h"
 #include "pg_ext/base/rows.h"
 #include "pg_ext/call/arguments.h"
@@ -56,8 +57,11 @@ bool read_elsewhere(const RecordName& name, int64_t from, int64_t to, int64_t ma
     bool nulls[3];
     const auto epoch = [&] { return nulls[1] ? -1 : DatumGetInt64(values[1]); };
     int64_t count = last_epoch.known ? 1 : 0;
-    if (last_epoch.known && (!others.next(values, nulls) || DatumGetInt64(values[0]) != from ||
-                             epoch() != last_epoch.value)) {
+    const auto begins_with_last_entry = [&] {
+      return others.next(values, nulls) && DatumGetInt64(values[0]) == from &&
+             epoch() == last_epoch.value;
+    };
+    if (last_epoch.known && !begins_with_last_entry() && layer(Layer::unbroken_read)) {
       raise_log_changed();
     }
     for (; others.next(values, nulls); ++count) {

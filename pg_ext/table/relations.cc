@@ -1,5 +1,6 @@
 #include "pg_ext/table/relations.h"
 
+#include "core/base/layer.h"
 #include "pg_ext/base/compat.h"
 #include "pg_ext/call/failure.h"
 #include "pg_ext/table/key_table.h"
@@ -176,7 +177,7 @@ const Relations& relations() {
   // The look-ups may fail, and may bring news themselves: then it is done again.
   const uint64_t before = changes;
   looking_up = true;
-  if (stored_format() != served_format) {
+  if (stored_format() != served_format && layer(Layer::served_format)) {
     raise_error(reasons::old_format);
   }
   const Oid schema = get_namespace_oid("fence_internal", false);

@@ -13,6 +13,7 @@ LAYERS = {
     "acquirer_turn": {"= 0 AND (fence_internal.is_free(":
                       "= 0 AND (true OR fence_internal.is_free("},
     "announces_deadlock": {"PERFORM fence_internal.announce_deadlock(me);": "NULL;"},
+    "aurora_instance": {"IF aurora IS NOT NULL THEN": "IF false THEN"},
     "awaits_renewer": {"OR fence_internal.lock_lease(me) THEN": "OR true THEN"},
     "body_checks_call": {"CASE WHEN NOT fence_internal.may_call(invoker, released)":
                          "CASE WHEN false"},

@@ -1,5 +1,6 @@
 #include "sqlite_ext/engine/file_format.h"
 
+#include "core/base/layer.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/own_rows.h"
 
@@ -85,7 +86,7 @@ void refuse_missing_row(Connection* connection, int rc, Failure* failure) noexce
 }
 
 const Reason* judge_format(int64_t format) noexcept {
-  if (format == file_format) {
+  if (format == file_format || (is_known_format(format) && !layer(Layer::served_format))) {
     return nullptr;
   }
   return is_known_format(format) ? &reasons::older_format : &reasons::unknown_format;

@@ -128,6 +128,33 @@ def test_a_forwarded_lock_is_refused_also_in_a_pipeline(either: Cluster, call: s
     assert lock_in_pipeline(either.at_key()) == "locked"
 
 
+@pytest.mark.parametrize("keys", ["on the coordinator", "distributed"])
+def test_a_lock_in_a_pipeline_without_begin_loses_no_update(fresh: Cluster, keys: str) -> None:
+    """Citus commits each statement of such a pipeline on the counter's worker by itself."""
+    if keys == "distributed":
+        fresh.ask("SELECT fence.fence_distribute()")
+    fresh.observer.execute("CREATE TABLE counter (id int PRIMARY KEY, n int);"
+                           " SELECT create_distributed_table('counter', 'id');"
+                           " INSERT INTO counter VALUES (1, 0)")
+
+    def increment(session: psycopg.Connection[Any]) -> str:
+        with session.pipeline():
+            session.execute("SELECT fence.fence_lock('n', %s, 60000, 60000)", [fresh.key])
+            n = fresh.ask("SELECT n FROM counter WHERE id = 1", by=session)
+            session.execute("UPDATE counter SET n = %s WHERE id = 1", [n + 1])
+        return "stored"
+
+    def rush(session: psycopg.Connection[Any]) -> list[str]:
+        return [outcome(increment, session) for _ in range(25)]
+
+    sessions = [fresh.connect() for _ in range(4)]
+    at_key = [fresh.at_key() if keys == "distributed" else fresh.connect() for _ in range(4)]
+    rushes = [Background(rush, session) for session in sessions + at_key]
+    forwarded = "ZF012" if keys == "distributed" else "stored"
+    assert [one.get(120) for one in rushes] == [[forwarded] * 25] * 4 + [["stored"] * 25] * 4
+    assert fresh.ask("SELECT n FROM counter") == (100 if keys == "distributed" else 200)
+
+
 def test_a_try_needs_a_transaction_on_the_keys_node(either: Cluster) -> None:
     def try_in_block() -> Any:
         with rival.transaction():

@@ -1,8 +1,10 @@
 """The coordinator shows the keys of all nodes, as one server with the same keys does."""
+from pathlib import Path
 from typing import Any
 
 import psycopg
 import pytest
+from mutants import NEED_CITUS, assert_noticed
 from pg.citus.cluster import Cluster
 from pg.locks import outcome
 from pgserver import PORT, Server
@@ -92,6 +94,33 @@ def test_reads_without_max_return_every_page(cluster: Cluster, count: int) -> No
     for key in keys:
         cluster.ask("SELECT fence.oplog_metadata_upsert('many', %s, 1, %s)", key, owner(1))
     assert cluster.ask("SELECT array_agg(key) FROM fence.oplog_keys('many')") == keys
+
+
+@pytest.mark.parametrize("overtakes", [True, False])
+def test_a_trim_between_two_pages_leaves_no_gap(cluster: Cluster, overtakes: bool) -> None:
+    cluster.claim(1)
+    cluster.ask("SELECT fence.fenced_append_many('n', %s, 1, %s, %s, %s)", cluster.key, owner(1),
+                list(range(2500)), [b"p"] * 2500)
+    trimmer, watcher = cluster.at_key(), cluster.at_key()
+    entries = cluster.ask("SELECT shard_name('fence_internal.entry', get_shard_id_for_"
+                          "distribution_column('fence_internal.entry', %s::text))", cluster.key)
+    # The first page takes its snapshot, and then waits for this lock.
+    with trimmer.transaction():
+        trimmer.execute(f"LOCK {entries}")
+        cluster.ask("SELECT fence.fenced_drop_prefix('n', %s, 1, %s, %s)", cluster.key, owner(1),
+                    1500 if overtakes else 500, by=trimmer)
+        read = Background(cluster.ask, "SELECT array_agg(idx) FROM fence.oplog_read('n', %s)",
+                          cluster.key)
+        wait_until(lambda: cluster.ask("SELECT count(*) FROM pg_locks WHERE NOT granted",
+                                       by=watcher))
+    assert read.get() == ("40001" if overtakes else list(range(2500)))
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("servers")
+@pytest.mark.parametrize("engine, layer", NEED_CITUS)
+def test_missing_layer_is_noticed(engine: str, layer: str, tmp_path: Path) -> None:
+    assert_noticed(engine, layer, tmp_path)
 
 
 def test_node_that_is_down_fails_only_the_reads_that_need_it(cluster: Cluster) -> None:
