@@ -134,7 +134,10 @@ bool finds_rebuilt_table(Connection* connection) noexcept {
   OwnRows tables(connection);
   Failure unread;
   bool found = false;
-  if (tables.start(without_triggers, "", &unread)) {
+  // SQLite would log a missing table as an error.
+  if (sqlite3_table_column_metadata(connection->db, "main", "fence_protected_v1", nullptr, nullptr,
+                                    nullptr, nullptr, nullptr, nullptr) == SQLITE_OK &&
+      tables.start(without_triggers, "", &unread)) {
     while (!found && tables.step(&unread)) {
       found = has_rows(connection, tables.text(0));
     }

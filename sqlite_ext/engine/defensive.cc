@@ -10,11 +10,12 @@ namespace {
 enum class Schema : unsigned char { unread, empty, marker_misplaced, other };
 
 Schema look_at_schema(sqlite3* db) noexcept {
+  // The plus signs keep SQLite from building an automatic index, which it would log as a warning.
   constexpr const char* sql =
       "SELECT NOT EXISTS (SELECT 1 FROM main.sqlite_schema), EXISTS (SELECT 1"
       " FROM main.sqlite_schema f JOIN main.sqlite_schema t ON t.rowid > f.rowid"
-      " WHERE f.type = 'table' AND f.name = 'fence'"
-      " AND t.type = 'trigger' AND t.tbl_name LIKE 'fence!_%' ESCAPE '!')";
+      " WHERE +f.type = 'table' AND +f.name = 'fence'"
+      " AND +t.type = 'trigger' AND t.tbl_name LIKE 'fence!_%' ESCAPE '!')";
   sqlite3_stmt* row = nullptr;
   Schema found = Schema::unread;
   if (sqlite3_prepare_v2(db, sql, -1, &row, nullptr) == SQLITE_OK &&

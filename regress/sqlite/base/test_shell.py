@@ -217,6 +217,12 @@ def test_log_can_be_read_but_not_written_without_the_extension(full):
     assert look(full, stored) == [1, 2]
 
 
+def test_loading_logs_nothing_with_or_without_fence_in_the_file(path, tmp_path):
+    for file in path, tmp_path / "other.db":
+        done = run(["-cmd", ".log stdout", file, "CREATE TABLE mine(a)", LOAD, "SELECT 1"])
+        assert (done.stdout, done.stderr) == ("1\n", "")
+
+
 def test_a_reset_is_told_to_the_log_of_sqlite(path):
     done = pipe(path, ".log stdout", f"SELECT fence_reset('n', 'k', {EPOCH - 1});",
                 "SELECT fence_reset('n', 'none', 1);")
