@@ -1727,7 +1727,7 @@ BEGIN
       USING ERRCODE = '01Z01',
       HINT = format('if it is paused, run SELECT pg_terminate_backend(%s) as its role; to let Fence'
           ' do that, have all owners log in as one role, or GRANT pg_signal_backend,'
-          ' pg_monitor TO %s; docs/operations/managed.md lists other causes, such as a'
+          ' pg_monitor TO %s; docs/operations/eviction.md lists other causes, such as a'
           ' COPY that may be alive',
         pid,
         (SELECT fence_internal.escaped(n.nspowner::regrole::text) FROM pg_namespace AS n
@@ -1850,8 +1850,11 @@ BEGIN
   IF words !~* E'^[\\s(;]*(select|with|values)\\M[^;]*[\\s;]*$' THEN
     RETURN false;
   END IF;
+  -- bare_sql keeps only the first word of a quoted name.
   called := ARRAY(SELECT unnest(ARRAY[m[1], lower(m[1])])
-    FROM regexp_matches(words, E'(\\w+)\\s*[(]', 'g') AS m);
+    FROM regexp_matches(words, E'((?:[\\w$]|[^[:ascii:]])+)\\s*[(]', 'g') AS m
+    UNION ALL SELECT replace(m[1], '""', '"')
+    FROM regexp_matches(query COLLATE "C", E'"((?:[^"]|"")+)"\\s*[(]', 'g') AS m);
   RETURN called && takers AND NOT EXISTS (
     SELECT FROM pg_proc AS p WHERE p.proname = ANY (called) AND p.proname <> ALL (takers)
       AND (p.provolatile = 'v' OR p.oid >= 16384 AND p.pronamespace <> 'fence'::regnamespace));
@@ -9984,7 +9987,7 @@ COMMENT ON FUNCTION fence.fenced_remove(text, text, bigint, text, text) IS
 COMMENT ON FUNCTION fence.fenced_publish(text, text, bigint, text, text, text,
   bigint) IS 'Requires the extension (ZF012).';
 COMMENT ON FUNCTION fence.oplog_keys(text, text, text, bigint) IS
-'Returns up to max undeleted keys of the namespace (1000 if NULL) that start with prefix, in byte'
+'Returns up to max undeleted keys of the namespace (all if NULL) that start with prefix, in byte'
   ' order, from the caller''s snapshot. To get the next page, pass the last key as after.';
 COMMENT ON FUNCTION fence.oplog_metadata_upsert(text, text, bigint, text) IS
 'Claims a key at an epoch (0 to 2^63-1) above the stored one, for a writer (a secret UUID), and'
@@ -10012,8 +10015,8 @@ COMMENT ON FUNCTION fence.fenced_append_many(text, text, bigint, text, bigint[],
   ' unless the log ends at expected_last (-1 for an empty log, NULL to skip the check). Other'
   ' errors are those of fenced_append.';
 COMMENT ON FUNCTION fence.oplog_read(text, text, bigint, bigint, bigint) IS
-'Returns up to max entries (1000 if NULL) from from_idx through to_idx (no upper bound if NULL),'
-  ' in ascending order. It reads the caller''s snapshot and does not lock or assert the key.';
+'Returns up to max entries (all if NULL) from from_idx through to_idx (no upper bound if NULL), in'
+  ' ascending order. It reads the caller''s snapshot and does not lock or assert the key.';
 COMMENT ON FUNCTION fence.fence_check(text, text, bigint, text) IS
 'Returns true if the epoch and writer own the key in the latest committed state, and otherwise'
   ' raises the ownership errors of fenced_append. It does not assert the key or mark the'

@@ -98,7 +98,7 @@ func (o *Owner) logBlocker(pid int, installer string) {
 	if installer != "" {
 		remedy += "; to let Fence do that, have all owners log in as one role, or" +
 			" GRANT pg_signal_backend, pg_monitor TO " + installer +
-			"; docs/operations/managed.md lists other causes, such as a COPY that may be alive"
+			"; docs/operations/eviction.md lists other causes, such as a COPY that may be alive"
 	}
 	if isNew(message) {
 		o.name.session.log(o.about(warning("cannot-evict")), "fencedb: %s; %s", message, remedy)

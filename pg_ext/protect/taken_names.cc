@@ -16,8 +16,8 @@ namespace {
 
 const Reason name_taken = {
     Code::guard_broken, "table %f has taken the name of a protected table, but is not protected",
-    "call fence_protect for the new table before COMMIT, or call fence_unprotect for the old one "
-    "before its name is taken"};
+    "call fence_protect for the new table before COMMIT, or call fence_protect or fence_unprotect "
+    "for the old one before its name is taken"};
 
 struct TakenName {
   Oid table;

@@ -187,7 +187,7 @@ BEGIN
       USING ERRCODE = '01Z01',
       HINT = format('if it is paused, run SELECT pg_terminate_backend(%s) as its role; to let Fence'
           ' do that, have all owners log in as one role, or GRANT pg_signal_backend,'
-          ' pg_monitor TO %s; docs/operations/managed.md lists other causes, such as a'
+          ' pg_monitor TO %s; docs/operations/eviction.md lists other causes, such as a'
           ' COPY that may be alive',
         pid,
         (SELECT fence_internal.escaped(n.nspowner::regrole::text) FROM pg_namespace AS n

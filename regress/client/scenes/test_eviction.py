@@ -66,7 +66,7 @@ def freeze_in_jobs(stage, role, *keys):
 def warning(pid, key, engine="sql"):
     grant = ("; to let Fence do that, have all owners log in as one role, or GRANT"
              f" pg_signal_backend, pg_monitor TO {INSTALLER};"
-             " docs/operations/managed.md lists other causes, such as a COPY that may be alive")
+             " docs/operations/eviction.md lists other causes, such as a COPY that may be alive")
     return (f"fence cannot evict process {pid}, whose open transaction may block the owner of key"
             f' "scene/{key}"; if it is paused, run SELECT pg_terminate_backend({pid}) as its role'
             + grant * (engine == "sql"))

@@ -106,7 +106,7 @@ def test_a_trim_between_two_pages_leaves_no_gap(cluster: Cluster, overtakes: boo
                           "distribution_column('fence_internal.entry', %s::text))", cluster.key)
     # The first page takes its snapshot, and then waits for this lock.
     with trimmer.transaction():
-        trimmer.execute(f"LOCK {entries}")
+        trimmer.execute(f"SET LOCAL citus.enable_manual_changes_to_shards = on; LOCK {entries}")
         cluster.ask("SELECT fence.fenced_drop_prefix('n', %s, 1, %s, %s)", cluster.key, owner(1),
                     1500 if overtakes else 500, by=trimmer)
         read = Background(cluster.ask, "SELECT array_agg(idx) FROM fence.oplog_read('n', %s)",

@@ -79,6 +79,13 @@ def test_a_transaction_that_can_use_the_key_needs_no_begin(wallet, call, stateme
     assert wallet.cents() == 1
 
 
+@pytest.mark.parametrize("name", ["zählen_{t}", "{t}$1", '"Zählen {t}"', '"{t} ""1"""'],
+                         ids=["umlaut", "dollar", "space", "quote"])
+def test_nor_does_a_function_that_only_reads_whatever_its_name(wallet, name):
+    assert wallet.run(f"CREATE FUNCTION {name}() RETURNS int RETURN (TABLE {{t}})",
+                      f'SELECT {name}() AS "cents" WHERE {LOCK} IS NOT NULL') is None
+
+
 @pytest.mark.parametrize("then", [ADD, "TABLE {t}"], ids=["writes", "reads"])
 def test_nor_does_a_pipeline(wallet, then):
     with wallet.db.pipeline():

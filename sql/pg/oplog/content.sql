@@ -34,4 +34,4 @@ COMMENT ON FUNCTION fence.fenced_publish(text, text, bigint, text, text, text, b
 CREATE FUNCTION fence.oplog_keys(namespace text, prefix text DEFAULT '', after text DEFAULT NULL, max bigint DEFAULT NULL)
 RETURNS TABLE(key text) STABLE LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_keys';
 COMMENT ON FUNCTION fence.oplog_keys(text, text, text, bigint) IS
-'Returns up to max undeleted keys of the namespace (1000 if NULL) that start with prefix, in byte order, from the caller''s snapshot. To get the next page, pass the last key as after.';
+'Returns up to max undeleted keys of the namespace (all if NULL) that start with prefix, in byte order, from the caller''s snapshot. To get the next page, pass the last key as after.';

@@ -34,7 +34,7 @@ COMMENT ON FUNCTION fence.fenced_append_many(text, text, bigint, text, bigint[],
 CREATE FUNCTION fence.oplog_read(namespace text, key text, from_idx bigint DEFAULT 0, to_idx bigint DEFAULT NULL, max bigint DEFAULT NULL)
 RETURNS TABLE(idx bigint, epoch bigint, payload bytea) STABLE LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_read';
 COMMENT ON FUNCTION fence.oplog_read(text, text, bigint, bigint, bigint) IS
-'Returns up to max entries (1000 if NULL) from from_idx through to_idx (no upper bound if NULL), in ascending order. It reads the caller''s snapshot and does not lock or assert the key.';
+'Returns up to max entries (all if NULL) from from_idx through to_idx (no upper bound if NULL), in ascending order. It reads the caller''s snapshot and does not lock or assert the key.';
 
 CREATE FUNCTION fence.fence_check(namespace text, key text, epoch bigint, writer text)
 RETURNS boolean LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_check';
