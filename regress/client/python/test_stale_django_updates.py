@@ -1,5 +1,7 @@
 """Which of its own updates and rollbacks let a block save an older object of Django."""
 import contextlib
+import gc
+import tracemalloc
 
 import pytest
 from client.python.wallets import stale
@@ -43,6 +45,38 @@ def test_no_other_update_lets_a_save_pass(objects, table, own, undone):
         with own(), stale(match="in cents;"):
             update()
             add(wallet)
+
+
+def test_a_save_may_follow_an_update_to_a_large_value(objects, table, own):
+    wallet = objects.get(id=1)
+    with own():
+        objects.filter(id=1).update(name="b" * 1000, data={"a": 1})
+        wallet.save()
+    with own():
+        objects.filter(id=1).update(name="b" * 1000)
+        table.set("name = repeat('c', 1000)")
+        with stale(match="in name;"):
+            wallet.save()
+
+
+def test_a_block_keeps_little_of_its_updates(objects, own, monkeypatch):
+    def update(large):
+        objects.filter(id=1).update(name=large, data=[large])
+        objects.exclude(name=large).update(cents=1)
+        objects.filter(id__in=objects.exclude(state=large)).update(cents=1)
+
+    monkeypatch.setattr("fencedb._hook.stale_django_updates.MOST_BYTES", 300_000)
+    with own():
+        update("")
+        tracemalloc.start()
+        try:
+            for size in range(100_000, 100_020):
+                update("x" * size)
+            gc.collect()
+            kept, _ = tracemalloc.get_traced_memory()
+        finally:
+            tracemalloc.stop()
+    assert kept < 1_000_000
 
 
 def test_an_update_whose_filter_no_longer_finds_the_row_needs_a_refresh(objects, table, own):

@@ -129,7 +129,8 @@ def check(alias: str, model: Any, instances: Sequence[Any], fields: Sequence[Any
             name, saved = f"{instance._meta.object_name} {pk}", values_of(instance)
             # The database may spell the ID differently, if the program has supplied it.
             if row := rows.get(pk) or next(iter(read([pk]).values()), None):
-                expected = {field: updates.expected(alias, pk, field, old, saved.get(field.attname))
+                expected = {field: updates.expected(alias, pk, field, old, saved.get(field.attname),
+                                                    row[field])
                             for field, old in older.items()}
                 require_unchanged(name, expected, row, partial(as_stored, table.filter(pk=pk)))
             elif may_insert:
