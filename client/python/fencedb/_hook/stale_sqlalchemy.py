@@ -15,10 +15,9 @@ COLUMN_TYPE = ("SELECT pg_catalog.format_type(atttypid, atttypmod) FROM pg_catal
                " pg_catalog.quote_ident(:schema), pg_catalog.quote_ident(:table)))"
                " AND attname = CAST(:column AS text)")
 # An object's state gets these attributes, which SQLAlchemy leaves out of its pickles.
-ORIGIN = f"_fence_origin_{THIS_COPY}"
+ORIGIN = f"_fence_origin_{THIS_COPY}"  # This is also among the attributes of a query.
 READINGS = f"_fence_readings_{THIS_COPY}"  # It has the fields that were read or saved later.
 MERGED = f"_fence_merged_{THIS_COPY}"  # It maps a field to the state from which merge has set it.
-OWNERS = f"_fence_owners_{THIS_COPY}"  # This is among the attributes of a query.
 
 
 class Origin(NamedTuple):
@@ -81,25 +80,18 @@ def forget(state: Any, keys: Iterable[str] | None) -> None:
             notes.get(MERGED, {}).pop(key, None)
 
 
-def note_query(own: Own, context: Any, /, *arguments: Any, **options: Any) -> None:
-    """A query runs at once, but its result creates the objects only when it is read."""
-    own(context, *arguments, **options)
-    context.attributes[OWNERS] = current_owners()
+def note_query(own: Own, result: Any, /, context: Any) -> Any:
+    """A query runs at once, but its result creates the objects only when it is read. The session
+    is not asked for the engine, because a router may choose another one each time."""
+    connection = getattr(getattr(result, "context", None), "root_connection", None)
+    context.attributes[ORIGIN] = Origin(connection and database_of(connection), current_owners())
+    return own(result, context)
 
 
 def on_load(state: Any, context: Any) -> None:
     """This runs for every row, so it avoids `vars`, which would create a dict for each."""
     if context is not None:  # `merge` has none.
-        setattr(state, ORIGIN, context.attributes.get(ORIGIN) or first_row(context))
-
-
-def first_row(context: Any) -> Origin:
-    try:
-        database = database_of(context.session.get_bind(**context.bind_arguments))
-    except import_module("sqlalchemy.exc").UnboundExecutionError:  # The rows came from elsewhere.
-        database = None
-    origin = context.attributes[ORIGIN] = Origin(database, context.attributes.get(OWNERS, ()))
-    return origin
+        setattr(state, ORIGIN, context.attributes.get(ORIGIN, NOWHERE))
 
 
 def on_refresh(state: Any, context: Any, keys: Iterable[str] | None) -> None:
@@ -108,7 +100,7 @@ def on_refresh(state: Any, context: Any, keys: Iterable[str] | None) -> None:
             if key in state.dict and (last := reading_of(state, key)):
                 keep(state, key, last._replace(value=state.dict[key]))
     elif hasattr(context, "attributes"):  # A composite sends this event without a query.
-        origin = context.attributes.get(ORIGIN) or first_row(context)
+        origin = context.attributes.get(ORIGIN, NOWHERE)
         if keys is None or not hasattr(state, ORIGIN):
             forget(state, None)
             setattr(state, ORIGIN, origin)
@@ -265,6 +257,6 @@ def watch_objects() -> None:
         listen(orm.Mapper, event, listener, raw=True)
     for event, listener in of_sessions.items():
         listen(orm.Session, event, listener)
-    replace(orm.QueryContext, "__init__", note_query)
+    replace(import_module("sqlalchemy.orm.loading"), "instances", note_query)
     replace(orm.Session, "_merge", merge)  # Unlike `merge`, it also sees the cascades.
     replace(orm.Session, "bulk_save_objects", bulk_save_objects)
