@@ -127,8 +127,8 @@ def current_blocks() -> list[Block]:
 
 
 def refusal_of_skipped_job() -> Refused | None:
-    """Returns the error for a statement, if the running code is in the block of a skipped job."""
-    for scope in visible_scopes():
+    """Returns the error for a statement, if the innermost block is that of a skipped job."""
+    for scope in visible_scopes()[-1:]:
         if isinstance(scope, Skipped):
             return Refused(f"the job of {describe(*scope.ownership.lease.name)} is skipped, but its"
                            " block uses the database; put the job's work under `if owner:`, and"
