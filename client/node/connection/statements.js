@@ -123,10 +123,12 @@ const SQL = {
   stepIfWritable: ifWritable('fence_step', 5),
   // Whether a backend's transaction has written, apart from its assertions. Each of those takes a
   // transaction ID, so only the locks tell. A table that it has created or dropped may have no row.
+  // The process ID 0 stands for the backend that runs the query.
   hasWritten: read('SELECT EXISTS (SELECT FROM pg_catalog.pg_locks AS l'
     + ' LEFT JOIN pg_catalog.pg_class AS c ON c.oid = l.relation'
-    + " WHERE l.pid = ? AND l.locktype IN ('relation', 'object')"
-    + " AND l.mode NOT IN ('AccessShareLock', 'RowShareLock')"
+    + ' WHERE l.pid = coalesce(nullif(?, 0), pg_catalog.pg_backend_pid())'
+    + " AND l.locktype IN ('relation', 'object')"
+    + " AND l.mode NOT IN ('AccessShareLock', 'RowShareLock', 'SIReadLock')"
     + " AND (c.relkind IN ('i', 'S', 't') OR c.relname = 'assertion'"
     + " AND c.relnamespace = pg_catalog.to_regnamespace('fence_internal')) IS NOT TRUE)::text"),
   // The label and epoch of the first known owner after an epoch, whether or not it still is one.

@@ -128,7 +128,7 @@ class HookedCall {
 
   get #canPipeline() {
     const owners = this.#unasserted, isIdle = this.#connection.status === 'I';
-    // A COMMIT that is sent in advance can follow no question to pg_locks, and can take no mark.
+    // A COMMIT that is sent in advance can make up for no failure, and can take no mark.
     /** @param {Block['ownership']} _ */
     const mayCommit = ({ steps }) => !steps || !steps.mayKeepDue(steps.soFar())
       && this.#blocks.some((block) => block.runsJob && block.ownership.steps === steps);
@@ -150,9 +150,13 @@ class HookedCall {
     const taken = [];
     const assertions = parts.map((one) => one.assertion()).map(({ sql, values, take }) =>
       ({ sql, values, take: (/** @type {string[] | undefined} */ row) => taken.push(take(row)) }));
+    const { text } = this.#query;
+    const questions = parts.filter((one) => isAutocommit && one.needsLocksOf(text))
+      .map((one) => ({ sql: SQL.hasWritten, values: [0], take: one.noteLocks.bind(one) }));
     const { result: { error, result, hasCommitted }, changedRows } = await connection.readingTags(
       () => sendPipelined(connection, this.#query, {
         before: isAutocommit ? [{ sql: SQL.begin }, ...assertions] : assertions,
+        after: questions,
         commit: isAutocommit ? { sql: SQL.commit } : undefined,
         onCommit: () => { this.#sendsCommit = true; } }));
     await Promise.all(taken);
@@ -162,7 +166,7 @@ class HookedCall {
       for (const one of unanswered) await one.end();
       throw explained;
     }
-    for (const one of this.#transactions) one.beforeStatement();
+    for (const one of this.#transactions) one.beforeStatement(text);
     if (error && !hasCommitted) throw error;
     for (const one of this.#ending = hasCommitted ? this.#transactions : []) {
       one.afterSuccess(changedRows);
@@ -230,7 +234,8 @@ class HookedCall {
     this.#isAutocommit = isIdle;
     await this.#assertOwners();
     this.#require(this.#blocks);  // nothing would cancel the statement of a key lost meanwhile
-    if (kind === 'statement') for (const one of this.#transactions) one.beforeStatement();
+    if (kind !== 'statement') return;
+    for (const one of this.#transactions) one.beforeStatement(this.#query.text);
   }
 
   async #assertOwners() {

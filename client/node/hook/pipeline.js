@@ -13,7 +13,8 @@ const { isOrdinary } = require('../transaction/control');
  * @property {(row?: string[]) => void} [take] is called as soon as it has succeeded
  *
  * @typedef {object} Plan
- * @property {OwnStatement[]} before @property {OwnStatement} [commit]
+ * @property {OwnStatement[]} before @property {OwnStatement[]} after
+ * @property {OwnStatement} [commit] follows `after`, which is empty without it
  * @property {() => void} onCommit is called when the server may have begun to run `commit`
  *
  * @typedef {object} Outcome
@@ -91,12 +92,14 @@ const pipelinedQueryOf = (Query) => class extends Query {
 
   get #isAtStatement() { return this.#completed === this.#plan.before.length; }
 
+  get #countBeforeCommit() { return this.#plan.before.length + 1 + this.#plan.after.length; }
+
   /** @param {unknown} error @param {unknown} [result] */
   #end(error, result) { this.#resolve({ error, result, hasCommitted: this.#hasCommitted }); }
 
   /** @param {any} connection */
   submit(connection) {
-    const { before, commit } = this.#plan;
+    const { before, after, commit } = this.#plan;
     // The simple protocol, which pg would have chosen, ignores these options.
     if (!this.requiresPreparation()) {
       Object.assign(this, { binary: false, types: undefined, portal: '' });
@@ -107,6 +110,7 @@ const pipelinedQueryOf = (Query) => class extends Query {
     connection.flush();  // the hook needs the transaction's ID while the statement runs
     this.#writeStatement(connection);
     if (commit && !this.#notWritten) {
+      for (const statement of after) write(connection, statement);
       connection.flush();  // or a loss could not tell the statement from a COMMIT that waits
       write(connection, commit);
       this.#hasSentCommit = true;
@@ -135,12 +139,11 @@ const pipelinedQueryOf = (Query) => class extends Query {
 
   /** @param {unknown} message @param {unknown} connection */
   handleCommandComplete(message, connection) {
-    if (this.#isAtStatement) {
-      super.handleCommandComplete(message, connection);
-      if (this.#hasSentCommit) this.#plan.onCommit();
-    }
-    this.#plan.before[this.#completed++]?.take?.(this.#row);
+    const { before, after, onCommit } = this.#plan;
+    if (this.#isAtStatement) super.handleCommandComplete(message, connection);
+    [...before, undefined, ...after][this.#completed++]?.take?.(this.#row);
     this.#row = undefined;
+    if (this.#hasSentCommit && this.#completed === this.#countBeforeCommit) onCommit();
   }
 
   /** @param {any} error @param {unknown} connection */
@@ -148,7 +151,7 @@ const pipelinedQueryOf = (Query) => class extends Query {
     if (this.#isWriting) return void (this.#notWritten = error);
     // Only an error of the server itself proves that it has stopped. Class 08 may be a pooler's.
     const hasStopped = error?.severity && !/^08/.test(error.code)
-      && this.#completed <= this.#plan.before.length;
+      && this.#completed < this.#countBeforeCommit;
     if (!this.#hasSentCommit || hasStopped) return super.handleError(error, connection);
     this.#plan.onCommit();
     this.#end(error);  // pg would prefer an earlier error of a type parser to the COMMIT's outcome

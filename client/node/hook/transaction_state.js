@@ -2,7 +2,7 @@
 // One current owner's part in one transaction of a hooked client.
 const { SQL, asQuery, isTrue } = require('../connection/statements');
 const { Refused, SetupError, refusalIn } = require('../errors');
-const { isWrite } = require('../transaction/control');
+const { isWrite, mayHideWrite } = require('../transaction/control');
 const { WHY_NOT, logDone, logNotDone, mark, notDone, verdictOf } =
   require('../transaction/job_verdict');
 const { refusalFor } = require('./current_block');
@@ -15,6 +15,8 @@ const { refusalFor } = require('./current_block');
 
 /** A job finds out by these, of a unique or an exclusion constraint, that its row exists. */
 const DUPLICATES = ['23505', '23P01'];
+/** Only a write violates a constraint, or fails because its transaction is read-only. */
+const OF_WRITES = /^(23|25006)/;
 
 /**
  * docs/internals/hooks.md draws these states. Only the methods of HookedTransaction change them.
@@ -32,8 +34,10 @@ class HookedTransaction {
   #state = /** @type {State} */ ('unasserted');
   #connection; #isAutocommit;
   #pid = ''; #xid = ''; #step = '';
-  /** An INSERT, UPDATE, DELETE or MERGE has changed rows, and no savepoint has undone that. */
+  /** It is known to have written, and no savepoint has undone that. */
   #changedRows = false;
+  /** Only its locks can tell what one of its statements has done. */
+  #mayHideWrite = false;
   /** The savepoints since the assertion. @type {{name?: string, changedRows: boolean}[]} */
   #savepoints = [];
   #statements = 0;
@@ -144,7 +148,19 @@ class HookedTransaction {
   /** @param {Refused} refusal of a statement, which the commit is to get too */
   noteRefusal(refusal) { this.#refusal ??= refusal; }
 
-  beforeStatement() { this.#statements += 1; }
+  /** Whether the job must ask for the locks of that statement. @param {unknown} text */
+  needsLocksOf(text) {
+    return Boolean(this.#runningJob?.lacksWrite) && !this.#changedRows && mayHideWrite(text);
+  }
+
+  /** Takes a pipeline's answer to that question. @param {string[]} [row] */
+  noteLocks(row) { this.#changedRows ||= isTrue(row?.[0]); }
+
+  /** @param {unknown} text */
+  beforeStatement(text) {
+    this.#statements += 1;
+    this.#mayHideWrite ||= this.needsLocksOf(text);
+  }
 
   /** @param {boolean} changedRows by the command tags of the statement that has succeeded */
   afterSuccess(changedRows) {
@@ -159,7 +175,7 @@ class HookedTransaction {
   afterError(error, text) {
     const code = `${error?.code}`, steps = this.#runningJob;
     this.#error ??= error;
-    if (!steps || DUPLICATES.includes(code) || !(code.startsWith('23') || isWrite(text))) return;
+    if (!steps || DUPLICATES.includes(code) || !(OF_WRITES.test(code) || isWrite(text))) return;
     const others = this.#earlier.failures.filter(({ cause }) => cause !== 'hooked');
     this.#earlier = { ...this.#earlier, failures: [...others, steps.fail('hooked', this.#error)] };
   }
@@ -192,8 +208,10 @@ class HookedTransaction {
   async #hasWritten(ask = this.#connection.send) {
     if (this.#statements === 1 && DUPLICATES.includes(this.#error?.code)) return false;
     // An aborted transaction has lost the locks that would tell.
-    return this.#changedRows || this.#connection.status !== 'T'
-      || isTrue((await ask(SQL.hasWritten, [this.#pid])).rows[0][0]);
+    if (this.#changedRows || this.#connection.status !== 'T') return true;
+    const holdsWriteLock = isTrue((await ask(SQL.hasWritten, [this.#pid])).rows[0][0]);
+    this.#changedRows ||= holdsWriteLock && this.#mayHideWrite;
+    return holdsWriteLock;
   }
 
   #fail() {
@@ -236,14 +254,17 @@ class HookedTransaction {
   async beforeCommit() {
     const { steps } = this.ownership;
     this.#enter('committing');
+    // After a pipeline's COMMIT, the locks can no longer be asked for.
+    const mustAsk = this.#mayHideWrite && this.#steps?.lacksWrite && this.#connection.status === 'T'
+      || !this.#verdict && this.#steps?.mayKeepDue(this.#earlier);
+    const hasWritten = mustAsk ? await this.#hasWritten() : this.#changedRows;
     if (steps && this.#verdict) {
       // Since the end of the work, a rollback to a savepoint may have undone the write.
       const verdict = this.#verdict = verdictOf(steps, this.#changedRows);
       if (await mark(steps, verdict, asQuery(this.#connection.send))) return;
       throw notDone(verdict.whyNot);
     }
-    this.#makesUp = this.#changedRows
-      || Boolean(this.#steps?.mayKeepDue(this.#earlier)) && await this.#hasWritten();
+    this.#makesUp = hasWritten;
   }
 
   afterCommit() {
@@ -257,7 +278,6 @@ class HookedTransaction {
     const steps = this.#steps;
     this.#dropMark();
     this.#enter('rolling-back');
-    if (this.isReadOnly && this.#error) this.#runningJob?.fail('hooked', this.#error);
     if (!steps) return;
     // The question costs a round trip, and one more plain rollback would not change the verdict.
     const addsNothing = steps.hasFailed && this.ownership.hooked.size === 1

@@ -31,8 +31,10 @@ class JobSteps {
 
   /** Whether only the application's own call of `finish` can mark the job. */
   get needsFinish() { return this.#needsFinish; }
-  /** Whether a hook has seen a transaction change rows and commit. */
+  /** Whether the client has seen a transaction write and commit. */
   get hasCommittedWrite() { return this.#hasCommittedWrite; }
+  /** Whether a caught failure would keep the job due. */
+  get lacksWrite() { return !this.#hasCommittedWrite && !this.#needsFinish; }
   get hasFailed() { return this.#failures.size > 0; }
   /** The steps whose COMMIT no hook has seen. Only these can still be open. */
   get unconfirmed() { return [...this.#steps].filter((step) => !this.#committed.has(step)); }

@@ -43,9 +43,8 @@ function verdictOf(steps, marksWithWrite = false) {
   if (steps.failure('given-up')) return due(WHY_NOT.givenUp);
   if (steps.failure('unhooked')) return due(WHY_NOT.lastTransaction);
   if (failure && !steps.hasCommittedWrite && !marksWithWrite) {
-    return due(`${describe(failure)}, and no INSERT, UPDATE, DELETE or MERGE of the job has`
-      + ' committed a change; to count it as done regardless, call owner.finish(transaction) in a'
-      + ' transaction that commits');
+    return due(`${describe(failure)}, and the hook has seen no write of the job commit; to count it`
+      + ' as done regardless, call owner.finish(transaction) in a transaction that commits');
   }
   return { mayMark: true, whyNot: WHY_NOT.lastTransaction, forgiven: failure };
 }

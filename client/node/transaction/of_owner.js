@@ -1,7 +1,7 @@
 'use strict';
 // A transaction that the client begins and commits as an owner. It notices a silent rollback, and
 // reports an unknown outcome.
-const { SQL, asQuery } = require('../connection/statements');
+const { SQL, asQuery, isTrue } = require('../connection/statements');
 const { isDiskFull, isOutage } = require('../connection/transient_errors');
 const { ConnectionLost, FenceError, Refused, inDoubt } = require('../errors');
 const { commitDeadline } = require('../timing');
@@ -142,6 +142,17 @@ class Transaction {
     } catch (/** @type {any} */ error) {
       if (/^no such savepoint/.test(error.message)) throw endedEarly();
       if (error.code !== '25P02') throw error;  // `commit` reports a failed transaction
+    }
+  }
+
+  /** Whether it holds the lock of a write. It is false on SQLite, which has no hook. */
+  async hasWritten() {
+    if (this.connection.sqlite) return false;
+    try {
+      return isTrue((await this.call(SQL.hasWritten, [0])).rows[0][0]);
+    } catch (/** @type {any} */ error) {
+      if (error.code !== '25P02') throw error;  // `commit` reports a failed transaction
+      return false;
     }
   }
 

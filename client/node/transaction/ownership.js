@@ -5,6 +5,7 @@ const { now, unlessAborted } = require('../clock');
 const { Queue } = require('../connection/queue');
 const { SQL, asQuery } = require('../connection/statements');
 const { isBreak } = require('../connection/transient_errors');
+const { hooks } = require('../current');
 const {
   ConnectionLost, FenceError, Refused, Unconfirmed, UnknownOutcome, driverError, hide, refusalIn,
 } = require('../errors');
@@ -125,7 +126,11 @@ class Ownership {
           this.#scope = null;
           return scope.queue.enter();  // this waits for calls that the callback did not await
         });
+        // A write here forgives the failures that the hook sees later.
+        const hasWritten = hooks.installed && this.steps?.lacksWrite
+          && await transaction.hasWritten();
         await transaction.commitVerified();
+        if (hasWritten) this.steps?.noteCommittedWrite();
         lease.stallWatch.note();
         return result;
       } catch (thrown) {

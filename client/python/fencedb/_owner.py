@@ -1,6 +1,4 @@
 """Ownership of one key for the length of a with statement."""
-from __future__ import annotations
-
 import math
 import threading
 from collections.abc import Awaitable, Callable, Iterator
@@ -363,4 +361,4 @@ class Owner[Connection](Base):
                 yield db
             except BaseException as error:
                 raise run_blocking(transaction.abort(error))
-            run_blocking(transaction.commit())
+            run_blocking(transaction.commit(beside_hook=Block.are_followed))

@@ -56,6 +56,45 @@ def test_only_a_statement_that_has_changed_a_row_counts(place, stage, session, d
 
 
 @NOT_ON_SQLITE
+def test_a_write_without_a_row_count_forgives_a_later_failure(pool, stage, session):
+    def copy(_):
+        with pool.connection() as db, db.cursor().copy("COPY note FROM STDIN") as rows:
+            rows.write_row([1])
+
+    def in_pipeline(_):
+        with pool.connection() as db, db.pipeline():
+            db.execute(INSERT, [2])
+
+    def own_transaction(statement, owner):
+        with owner.transaction() as db:
+            db.execute(statement)
+
+    for key, (is_done, work) in enumerate([
+            (True, copy), (True, in_pipeline),
+            (True, functools.partial(own_transaction, INSERT % 3)),
+            (False, functools.partial(own_transaction, "TABLE note"))]):
+        with contextlib.nullcontext() if is_done else stays_due(match="failed with 23502"):
+            with session.once("app", key, 1) as owner:
+                work(owner)
+                with pytest.raises(psycopg.IntegrityError):
+                    write(pool, None)
+        assert stage.is_done(key) == is_done
+    stage.stored("1 2 3")
+
+
+@ON_POSTGRESQL
+def test_a_question_to_pg_locks_travels_with_an_autocommit_statement(stage, session, proxy):
+    with django_with(proxy.dsn) as db, session.once("app", "a", 1):
+        (cursor := db.connection.cursor()).execute("SELECT 1")
+        before = proxy.obey("trips")
+        cursor.execute("SELECT add_note(7)")
+        assert (cursor.fetchall(), proxy.obey("trips") - before) == ([(7,)], 1)
+        with pytest.raises(db.DataError):
+            cursor.execute("SELECT 1 / 0")
+    stage.done("a")
+
+
+@NOT_ON_SQLITE
 def test_djangos_cache_may_find_its_key_after_the_jobs_write(place, stage, session, database):
     from django.core.cache.backends.db import DatabaseCache
     database.rows("CREATE TABLE cache(cache_key text PRIMARY KEY, value text, expires timestamptz)")

@@ -37,6 +37,8 @@ RULES = {
     "an undone write": (STATE, "_, self._has_changed_rows = self._savepoints[-1]", "pass",
                         shared("with_seed")),
     "failure in a savepoint": (STATE, " or is_write())", ")", shared("every_write_fails")),
+    "hidden write": (STATE, "self._may_hide_write or may_hide_write()", "False",
+                     shared("forgives_a_failure")),
     "row count": ("_hook/changed_rows.py", "<= 0:", "< -1:", shared("with_seed")),
     "the hook's failures only": ("_transaction/job_steps.py", "fail(Result.FAILED)",
                                  "fail(Result.FORGIVABLE)", (VERDICT, "the_other_ways")),

@@ -43,6 +43,7 @@ RULES = {
                                  program("oddities")),
     "a write forgives": (VERDICT, "!steps.hasCommittedWrite", "true", case("bills_each_customer")),
     "failure in a savepoint": (STATE, " || isWrite(text)", "", case("every_write_fails")),
+    "hidden write": (STATE, "&& mayHideWrite(text)", "&& false", case("forgives_a_failure")),
     "row count": ("hook/connection_state.js", " [1-9]/", " /", case("none_of_its_writes")),
     "undone write": (STATE, "if (savepoint) this.#changedRows = savepoint.changedRows;", "",
                      case("none_of_its_writes")),

@@ -117,10 +117,12 @@ ASSERT_IF_WRITABLE, STEP_IF_WRITABLE = (
     for call in ("fence_assert(?, ?, ?, ?)", "fence_step(?, ?, ?, ?, ?)"))
 # Whether a backend's transaction has written, apart from its assertions. Each of those takes a
 # transaction ID, so only the locks tell. A table that it has created or dropped may have no row.
+# The process ID 0 stands for the backend that runs the query.
 HAS_WRITTEN = Read("", "SELECT EXISTS (SELECT FROM pg_catalog.pg_locks AS l"
                        " LEFT JOIN pg_catalog.pg_class AS c ON c.oid = l.relation"
-                       " WHERE l.pid = ? AND l.locktype IN ('relation', 'object')"
-                       " AND l.mode NOT IN ('AccessShareLock', 'RowShareLock')"
+                       " WHERE l.pid = coalesce(nullif(?, 0), pg_catalog.pg_backend_pid())"
+                       " AND l.locktype IN ('relation', 'object')"
+                       " AND l.mode NOT IN ('AccessShareLock', 'RowShareLock', 'SIReadLock')"
                        " AND (c.relkind IN ('i', 'S', 't') OR c.relname = 'assertion'"
                        " AND c.relnamespace = to_regnamespace('fence_internal')) IS NOT TRUE)")
 # The label and epoch of the first known owner after an epoch, whether or not it still is one.

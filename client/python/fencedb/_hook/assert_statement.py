@@ -14,7 +14,7 @@ from .._transaction.application_drivers import OUTSIDE
 from .._transaction.control import Kind, is_single_query
 from .._transaction.of_owner import IGNORED, doubted
 from .._transaction.ownership import Ownership
-from .changed_rows import has_changed_rows, is_write
+from .changed_rows import has_changed_rows, is_write, may_hide_write
 from .connection_state import HookedConnection
 from .copies import IMPORTED_TWICE, is_in_foreign_block
 from .current_block import raise_instead, refusal_of_skipped_job
@@ -215,7 +215,11 @@ class HookedCall:
             self.pipelined.append(HookedTransaction(self.connection, ownership))
             self.connection.add_transaction(self.pipelined[-1])
         assertions = [(*one.assertion(), one.note_answer) for one in self.pipelined]
-        self.pipeline = Pipeline(db, assertions, commits=self.phase is Phase.BEGUN)
+        commits = self.phase is Phase.BEGUN
+        questions = [(sql.HAS_WRITTEN, (0,), one.note_locks) for one in self.pipelined
+                     if commits and one.ownership.lacks_write()
+                     and may_hide_write(None, self.query, db) and not is_write(self.query, db)]
+        self.pipeline = Pipeline(db, assertions, questions, commits)
         self.pipeline.install()
 
     def unanswered(self) -> list[FencedTransaction]:
@@ -262,8 +266,9 @@ class HookedCall:
         for block in self.blocks:
             block.ownership.lease.progress.restart()
             if self.kind is Kind.STATEMENT and (own := connection.transaction_of(block.ownership)):
-                own.after_statement(partial(has_changed_rows, self.cursor, self.query,
-                                            connection.db))
+                own.after_statement(
+                    partial(has_changed_rows, self.cursor, self.query, connection.db),
+                    partial(may_hide_write, self.cursor, self.query, connection.db))
         if self.phase is Phase.BEGUN:
             await self.commit_own_transaction()
         elif self.pipeline and self.pipeline.commits:

@@ -17,7 +17,7 @@ from .._runtime import worker
 
 Exchange = Generator[Any, Any]  # psycopg's `wait` runs it, with threads or with asyncio.
 # This is a statement of the hook's own, its values, and the function that gets its row or None.
-Assertion = tuple[sql.Sql, Sequence[object], Callable[[Any], None]]
+OwnStatement = tuple[sql.Sql, Sequence[object], Callable[[Any], None]]
 COMMAND_OK, TUPLES_OK = 1, 2  # These are libpq's statuses of a result.
 
 
@@ -52,12 +52,13 @@ def can_pipeline(cursor: Any, execute: Any, db: Any) -> bool:
 
 class Pipeline:
     """From `install` to `remove`, it replaces the connection's `wait` for its creator's next
-    statement. With `commits`, that statement gets a transaction of its own."""
+    statement, which the `questions` follow. With `commits`, they get a transaction of their own."""
 
-    def __init__(self, db: Any, assertions: Sequence[Assertion], commits: bool) -> None:
+    def __init__(self, db: Any, assertions: Sequence[OwnStatement],
+                 questions: Sequence[OwnStatement], commits: bool) -> None:
         self.psycopg: Any = sys.modules["psycopg"]
         self.db, self.pgconn, self.caller = db, db.pgconn, worker()
-        self.assertions, self.commits = assertions, commits
+        self.assertions, self.questions, self.commits = assertions, questions, commits
         self.has_sent_commit = self.is_in_pipeline_mode = False
         self.readers: list[Callable[[Any], None]] = []  # Each gets the results of one command.
         # While this object is the connection's `_pipeline`, psycopg queues its commands here.
@@ -101,6 +102,8 @@ class Pipeline:
                 self.send(query.numbered.encode(), values, on_row)
             pgconn.send_flush_request()  # A loss can cancel the statement only after their answer.
             yield from self.queue(statement)
+            for query, values, on_row in self.questions:
+                self.send(query.numbered.encode(), values, on_row)
             if self.commits:
                 self.has_sent_commit = True
                 self.send(b"COMMIT")

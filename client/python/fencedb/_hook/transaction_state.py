@@ -20,6 +20,8 @@ from .._transaction.ownership import Ownership
 
 # A job finds out by these violations, of a unique or an exclusion constraint, that its row exists.
 DUPLICATES = "23505", "23P01"
+# Only a write violates a constraint, or fails because its transaction is read-only.
+OF_WRITES = "23", "25006"
 
 
 class State(Enum):
@@ -109,7 +111,8 @@ class FencedTransaction:
     def before_statement(self) -> None:
         """Call before a statement that does not control the transaction."""
 
-    def after_statement(self, has_changed_rows: Callable[[], bool]) -> None:
+    def after_statement(self, has_changed_rows: Callable[[], bool],
+                        may_hide_write: Callable[[], bool]) -> None:
         """Call when such a statement has succeeded while the owner was current."""
 
     def after_error(self, error: BaseException, is_write: Callable[[], bool]) -> None:
@@ -156,6 +159,7 @@ class HookedTransaction(FencedTransaction):
         super().__init__(connection, ownership)
         self.pid = self.txid = 0
         self._statements = 0
+        self._may_hide_write = False  # Only its locks can tell what one of its statements has done.
         # It is the first SQLSTATE since a statement or a rollback to a savepoint succeeded.
         self._error: str | None = None
         self._failure = Result.FORGIVABLE  # This is what a rollback of its writes means for a job.
@@ -243,8 +247,15 @@ class HookedTransaction(FencedTransaction):
         if self._is_lone_duplicate():
             return False
         # An aborted transaction has lost the locks that would tell.
-        return self._has_changed_rows or self.connection.status() != INTRANS or bool(
-            (await run(sql.HAS_WRITTEN, self.pid))[0])
+        if self._has_changed_rows or self.connection.status() != INTRANS:
+            return True
+        holds_write_lock = bool((await run(sql.HAS_WRITTEN, self.pid))[0])
+        self._has_changed_rows |= holds_write_lock and self._may_hide_write
+        return holds_write_lock
+
+    def note_locks(self, row: Any) -> None:
+        """Takes the text of a pipeline's answer to HAS_WRITTEN."""
+        self._has_changed_rows |= row[0] == "t"
 
     def _note_failure(self, job: JobSteps) -> None:
         job.fail(self._failure, self._error or "")
@@ -262,17 +273,20 @@ class HookedTransaction(FencedTransaction):
     def before_statement(self) -> None:
         self._statements += 1
 
-    def after_statement(self, has_changed_rows: Callable[[], bool]) -> None:
+    def after_statement(self, has_changed_rows: Callable[[], bool],
+                        may_hide_write: Callable[[], bool]) -> None:
         self._error = None
         if self._step and not self._has_changed_rows:
             self._has_changed_rows = has_changed_rows()
+        if self._step and self.ownership.lacks_write() and not self._has_changed_rows:
+            self._may_hide_write = self._may_hide_write or may_hide_write()
 
     def after_error(self, error: BaseException, is_write: Callable[[], bool]) -> None:
         """A failed write is recorded at once, because a savepoint may let its transaction go on."""
         code = sqlstate(driver_error(error))
         self._error = self._error or code
         job = self.ownership.job
-        if job and code not in DUPLICATES and (code.startswith("23") or is_write()):
+        if job and code not in DUPLICATES and (code.startswith(OF_WRITES) or is_write()):
             others = [step for step in self._earlier if step.result is not Result.FORGIVABLE]
             self._earlier = [*others, job.fail(Result.FORGIVABLE, self._error)]
 
@@ -310,15 +324,16 @@ class HookedTransaction(FencedTransaction):
         elif job := self._undecided_job():
             # Only a transaction that has written makes up for one that may have failed. After a
             # pipeline's COMMIT, its locks can no longer be asked for.
-            if job.needs_write_after(self._earlier) and self.connection.status() == INTRANS:
-                self._replaces_earlier = await self._may_have_written(self.connection.run)
-            elif job.results_of(self._earlier) - {Result.COMMITTED}:
-                self._replaces_earlier = self._has_changed_rows
+            has_written = self._has_changed_rows
+            if self.connection.status() == INTRANS and (
+                    job.needs_write_after(self._earlier)
+                    or self._may_hide_write and self.ownership.lacks_write()):
+                has_written = await self._may_have_written(self.connection.run)
+            if job.results_of(self._earlier) - {Result.COMMITTED}:
+                self._replaces_earlier = has_written
 
     async def before_rollback(self, may_ask: bool) -> None:
         await super().before_rollback(may_ask)
-        if self.is_read_only() and self._error is not None and (job := self.ownership.job):
-            self._note_failure(job)
         if not (job := self._undecided_job()):
             return
         if may_ask and self._is_lone_duplicate():  # An interruption always counts as a failure.

@@ -31,7 +31,7 @@ class JobSteps(Job):
         # Threads and tasks can overlap, so each removes only the steps that it has sent.
         self._steps: dict[Step, None] = {}
         self.has_called_finish = False  # That transaction may still roll back.
-        self.has_committed_write = False  # A hook has seen a changed row commit.
+        self.has_committed_write = False  # The client has seen a write commit.
 
     def steps(self) -> list[Step]:
         return list(self._steps.copy())

@@ -7,7 +7,7 @@ from typing import Any
 from .._connection import statements as sql
 from .._connection.connection import ENDED, Connection, first
 from .._connection.pool import twice
-from .._connection.postgresql import PostgresConnection
+from .._connection.postgresql import INTRANS, PostgresConnection
 from .._connection.transient_errors import (driver_error, is_disconnect, is_interrupted, is_locked,
                                             sqlstate)
 from .._errors import Conflict, ConnectionLost, FenceError, Refused, UnknownOutcome
@@ -135,13 +135,15 @@ class OwnTransaction:
         finally:
             self.ownership.end_turn()
 
-    async def commit(self) -> None:
+    async def commit(self, beside_hook: bool = False) -> None:
+        """`beside_hook` is whether a job can have failures that a write here would forgive."""
         connection, sent = self.connection, False
         try:
             self.ownership.require_key()
             require_transaction(connection)
             if self.checked and self.pool.sqlite:
                 await self.release_savepoint()
+            has_written = beside_hook and self.ownership.lacks_write() and await self.has_written()
             sent = True
             if not await connection.commit(commit_deadline(self.lease.settings.seconds),
                                            self.lease.loss, self.txid):
@@ -150,9 +152,18 @@ class OwnTransaction:
                 raise FenceError(IGNORED)
         except BaseException as error:
             raise await self.abort(error, sent)
+        if has_written and self.ownership.job:
+            self.ownership.job.has_committed_write = True
         self.ownership.connection = None
         self.lease.progress.restart()
         await self.give_back()
+
+    async def has_written(self) -> bool:
+        connection = self.connection
+        if self.pool.sqlite or connection.db.pgconn.transaction_status != INTRANS:
+            return False
+        return bool(first(await connection.run(sql.HAS_WRITTEN, (0,), self.pool.deadline,
+                                               self.lease.loss))[0])
 
     async def may_have_committed(self, error: BaseException) -> bool:
         """Whether the application has committed. On SQLite only a lock tells, because after other

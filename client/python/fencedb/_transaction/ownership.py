@@ -142,6 +142,11 @@ class Ownership(Candidate):
     async def check(self) -> None:
         await self.call(sql.CHECK, *self.lease.me)
 
+    def lacks_write(self) -> bool:
+        """Whether it runs a job that a caught failure would keep due."""
+        job = self.job
+        return bool(job and not (job.has_committed_write or job.has_called_finish))
+
     def attempt(self) -> None:
         """Call before anything that can keep a transaction from reaching its assertion."""
         if self.job:

@@ -1,6 +1,7 @@
 package fencedb;
 
 import com.google.gson.JsonObject;
+import java.io.StringReader;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
@@ -9,6 +10,7 @@ import java.sql.Statement;
 import java.time.Duration;
 import java.util.List;
 import org.jspecify.annotations.NullUnmarked;
+import org.postgresql.PGConnection;
 
 /** What only JDBC can do to a job's verdict or its progress. Its methods are tests, as in Traps. */
 @NullUnmarked
@@ -60,6 +62,18 @@ final class JobTraps extends OneConnection {
             () -> sql(db, "/* nothing */; SELECT 1; DELETE FROM note WHERE false"))) {
       fails("not_done", () -> key.once(tick + 1, beforeAnError(call)));
     }
+  }
+
+  public void aCopyForgivesALaterFailure() throws Exception {
+    Fence.Action<Exception> copies =
+        () -> {
+          db.setAutoCommit(false);
+          var api = db.unwrap(PGConnection.class).getCopyAPI();
+          api.copyIn("COPY note FROM STDIN", new StringReader("1"));
+          db.setAutoCommit(true);
+        };
+    same(true, key.once(1, beforeAnError(copies)));
+    ask("stored", "1");
   }
 
   public void whatTheWorkHasNotSeenIsNeverForgiven() throws Exception {

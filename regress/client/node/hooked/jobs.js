@@ -181,7 +181,7 @@ for (const [name, [code, fail]] of Object.entries(FORGIVEN)) {
   });
 }
 
-test('the command tag tells a write, however it was sent', async (t) => {
+test('a write forgives a later failure, however it was sent', async (t) => {
   const client = await hookedClient(t), { run } = jobs(t);
   const inTransaction = (send) => begin(client).then(send).then(() => client.query('COMMIT'));
   for (const [isWrite, send] of [
@@ -191,10 +191,12 @@ test('the command tag tells a write, however it was sent', async (t) => {
     [true, () => inTransaction(() => client.query(new Cursor(`${insert(4)} RETURNING n`)).read(9))],
     [true, () => client.query('MERGE INTO note USING (SELECT) s ON n=1 WHEN MATCHED THEN DELETE')],
     [false, () => client.query(`${insert(2)} ON CONFLICT DO NOTHING`)],
-    [false, () => inTransaction(() =>
+    [true, (owner) => owner.transaction((db) => db.query(insert(6)))],
+    [false, (owner) => owner.transaction((db) => db.query('TABLE note'))],
+    [true, () => inTransaction(() =>
       pipeline(Readable.from(['5\n']), client.query(copy.from('COPY note FROM STDIN'))))],
   ]) {
-    const result = await run(() => send().then(() => client.query(FAIL).catch(ignore)));
+    const result = await run((owner) => send(owner).then(() => client.query(FAIL).catch(ignore)));
     assert.equal(result === 'done', isWrite, `${send}`);
   }
 });
@@ -222,6 +224,17 @@ test('a break of the transaction that outlasts a job is logged', async (t) => {
   outer.connection.stream.destroy();
   await until(() => logged.length > 0);
   assert.match(logged.join('\n'), /^not-done: .* stays due, because.*$/);
+});
+
+test('a question to pg_locks travels with an autocommit statement', async (t) => {
+  const { port, order } = await proxy(t), pool = hookedPool(t, { port });
+  assert.equal(await jobs(t).run(async () => {
+    await pool.query('SELECT 1');
+    const before = await order('trips');
+    assert.deepEqual((await pool.query('SELECT add_note(1)')).rows, [{ add_note: 1 }]);
+    assert.equal(await order('trips') - before, 1);
+    await pool.query(FAIL).catch(ignore);
+  }), 'done');
 });
 
 test('a failure costs no further round trip once a write has committed', async (t) => {

@@ -101,10 +101,14 @@ final class JobCases extends Cases {
   }
 
   private void failApart() {
+    apart(() -> charge(-1));
+  }
+
+  private void apart(Runnable body) {
     var apart =
         new TransactionTemplate(shop.getBean(TransactionTemplate.class).getTransactionManager());
     apart.setPropagationBehavior(TransactionTemplate.PROPAGATION_REQUIRES_NEW);
-    apart.executeWithoutResult(status -> charge(-1));
+    apart.executeWithoutResult(status -> body.run());
   }
 
   private static void afterCommit(Runnable listener) {
@@ -156,6 +160,31 @@ final class JobCases extends Cases {
   void aJobWhoseOnlyWriteFailsStaysDue() {
     assertThatThrownBy(() -> billing.job("fails", () -> assertThatThrownBy(() -> charge(-1))))
         .hasMessageContainingAll("is not done", "23514");
+  }
+
+  @Case
+  void aJobsOwnTransactionDecidesUnlessAWriteWasLost() throws IOException {
+    String insert = "INSERT INTO charge(id, customer) VALUES (%d, 1)";
+    Admin.SQL.update(insert.formatted(-1));
+    Runnable findsDuplicate =
+        () -> {
+          entities.find(Charge.class, -1L);
+          jdbc.update(insert.formatted(-1));
+        };
+    Runnable losesWrite =
+        () -> {
+          jdbc.update(insert.formatted(-2));
+          findsDuplicate.run();
+        };
+    for (Runnable body : List.of(findsDuplicate, () -> jdbc.execute("SELECT 1 / 0"))) {
+      jobs.own(++tick, () -> assertThatThrownBy(() -> apart(body)));
+      assertThat(wasDue()).isFalse();
+    }
+    for (Runnable body : List.of(losesWrite, () -> charge(-1))) {
+      assertThatThrownBy(() -> jobs.own(++tick, () -> assertThatThrownBy(() -> apart(body))))
+          .hasMessageContaining("tried to write");
+      assertThat(wasDue()).isTrue();
+    }
   }
 
   @Case

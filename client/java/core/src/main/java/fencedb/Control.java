@@ -18,8 +18,10 @@ import java.util.regex.Pattern;
  * @param savepoint the name or the driver's object of the savepoint that it concerns, or ""
  * @param statements how many of its statements can write
  * @param isChange for each statement, whether it is an INSERT, UPDATE, DELETE or MERGE
+ * @param texts its SQL, which is empty for a call such as that of a large object
  */
-record Control(Kind kind, Object savepoint, int statements, List<Boolean> isChange) {
+record Control(
+    Kind kind, Object savepoint, int statements, List<Boolean> isChange, Set<String> texts) {
   /** The first pattern that fits a statement's start decides. Unquoted words are in lower case. */
   enum Kind {
     BEGIN("begin|start"),
@@ -43,12 +45,12 @@ record Control(Kind kind, Object savepoint, int statements, List<Boolean> isChan
     }
   }
 
-  static final Control STATEMENT = new Control(Kind.STATEMENT, "", 1, List.of(false));
+  static final Control STATEMENT = new Control(Kind.STATEMENT, "", 1, List.of(false), Set.of());
 
   /** More rows of a statement that has already begun. */
   static final Control FETCH = new Control(Kind.STATEMENT, "");
 
-  private static final Control CHANGE = new Control(Kind.STATEMENT, "", 1, List.of(true));
+  private static final Control CHANGE = new Control(Kind.STATEMENT, "", 1, List.of(true), Set.of());
   private static final Set<String> CHANGING_VERBS = Set.of("insert", "update", "delete", "merge");
   private static final int DECIDING_WORDS = 5;
   private static final String LETTER = "A-Za-z_\\x{80}-\\x{10FFFF}";
@@ -69,14 +71,24 @@ record Control(Kind kind, Object savepoint, int statements, List<Boolean> isChan
           Pattern.DOTALL);
 
   Control(Kind kind, Object savepoint) {
-    this(kind, savepoint, 0, List.of(false));
+    this(kind, savepoint, 0, List.of(false), Set.of());
   }
 
   /** Reads the texts of one execution. Only a batch has several. */
   static Control of(List<String> texts) {
     Map<String, Control> read = new HashMap<>(); // A prepared batch repeats one text.
-    return together(
-        texts.stream().map(text -> read.computeIfAbsent(text, Control::ofText)).toList());
+    Control all =
+        together(texts.stream().map(text -> read.computeIfAbsent(text, Control::ofText)).toList());
+    return new Control(all.kind, all.savepoint, all.statements, all.isChange, read.keySet());
+  }
+
+  /** Whether it can write although no row count shows that, as COPY and a function can. */
+  boolean mayHideWrite() {
+    return texts.isEmpty()
+        || texts.stream()
+            .flatMap(text -> split(text, Integer.MAX_VALUE).stream())
+            .filter(words -> ofWords(words).equals(STATEMENT))
+            .anyMatch(words -> !PlainReads.isOne(words));
   }
 
   static Control of(Kind kind, Savepoint savepoint) {
@@ -88,7 +100,7 @@ record Control(Kind kind, Object savepoint, int statements, List<Boolean> isChan
   }
 
   private static Control ofText(String text) {
-    return together(split(text).stream().map(Control::ofWords).toList());
+    return together(split(text, DECIDING_WORDS).stream().map(Control::ofWords).toList());
   }
 
   private static Control ofWords(List<String> words) {
@@ -123,11 +135,12 @@ record Control(Kind kind, Object savepoint, int statements, List<Boolean> isChan
         Collections.max(kinds),
         "",
         parts.stream().mapToInt(Control::statements).sum(),
-        parts.stream().flatMap(part -> part.isChange.stream()).toList());
+        parts.stream().flatMap(part -> part.isChange.stream()).toList(),
+        Set.of());
   }
 
   /** Returns the first words of each statement. Its main verb stands in the place of a WITH. */
-  private static List<List<String>> split(String text) {
+  private static List<List<String>> split(String text, int mostWords) {
     List<List<String>> statements = new ArrayList<>();
     List<String> words = new ArrayList<>();
     Matcher tokens = TOKEN.matcher(text);
@@ -137,7 +150,7 @@ record Control(Kind kind, Object savepoint, int statements, List<Boolean> isChan
     boolean inBody = false;
     int lastSemicolon = text.lastIndexOf(';');
     // The rest of the last statement cannot change the result, so it is not read.
-    for (int at = 0; !(at > lastSemicolon && isDecided(words)) && tokens.find(at); ) {
+    for (int at = 0; !(at > lastSemicolon && isDecided(words, mostWords)) && tokens.find(at); ) {
       String token = tokens.group();
       at = token.equals("/*") ? endOfComment(text, tokens.end()) : tokens.end();
       if (token.equals("/*") || token.startsWith("--")) {
@@ -152,7 +165,7 @@ record Control(Kind kind, Object savepoint, int statements, List<Boolean> isChan
       if (word.equals(";") && !inBody) {
         statements.add(words);
         words = new ArrayList<>();
-      } else if (words.size() < DECIDING_WORDS) {
+      } else if (words.size() < mostWords) {
         words.add(word);
       }
       if (depth == 0 && previous.equals(")")) {
@@ -166,8 +179,8 @@ record Control(Kind kind, Object savepoint, int statements, List<Boolean> isChan
     return statements;
   }
 
-  private static boolean isDecided(List<String> words) {
-    return words.size() == DECIDING_WORDS && !words.get(0).equals("with");
+  private static boolean isDecided(List<String> words, int mostWords) {
+    return words.size() == mostWords && !words.get(0).equals("with");
   }
 
   /** Takes the word after a closing parenthesis. Within a WITH clause, that is AS or a comma. */

@@ -31,7 +31,7 @@ final class HookedStep {
       """
       EXISTS (SELECT FROM pg_catalog.pg_locks AS l
         WHERE l.pid = pg_catalog.pg_backend_pid() AND l.locktype = 'relation'
-          AND l.mode NOT IN ('AccessShareLock', 'RowShareLock')
+          AND l.mode NOT IN ('AccessShareLock', 'RowShareLock', 'SIReadLock')
           AND NOT EXISTS (SELECT FROM pg_catalog.pg_class AS c WHERE c.oid = l.relation
             AND (c.relkind IN ('i', 'I', 'S', 't')
               OR c.relnamespace = pg_catalog.to_regnamespace('fence_internal'))))\
@@ -44,12 +44,15 @@ final class HookedStep {
   private final Job job;
   private final Connection connection;
   private int statements;
+  private int possibleWrites; // These statements are not known to be reads.
   private @Nullable Abort abort;
   private boolean isEnlisted;
   private volatile boolean hasFailedWrite;
   private volatile boolean isJobsOwn;
   // The work has changed rows, and no rollback to a savepoint has undone that.
   private volatile boolean hasWritten;
+  // Only the locks can tell what a statement of the work has done.
+  private volatile boolean mayHideWrite;
   // This was the job's record when its work last sent a statement here, or saw a write fail.
   private volatile JobSteps before = JobSteps.NONE;
 
@@ -78,10 +81,18 @@ final class HookedStep {
   }
 
   /** Counts statements that are about to be sent. */
-  void count(int count) {
+  void count(Control control) {
+    int count = control.statements();
+    if (count == 0) {
+      return;
+    }
+    // Once a write is known, no verdict depends on the text.
+    boolean isHidden = !hasWritten && !job.steps().hasWritten() && control.mayHideWrite();
     statements += count;
-    if (count > 0 && isUsedByWork()) {
+    possibleWrites += hasWritten || isHidden || control.isChange().contains(true) ? count : 0;
+    if (isUsedByWork()) {
       before = job.steps();
+      mayHideWrite = mayHideWrite || isHidden;
     }
   }
 
@@ -105,17 +116,24 @@ final class HookedStep {
             ? new Abort(sqlState, false, isWorking)
             : new Abort(first.sqlState, true, first.isSeenByWork || isWorking);
     abort = error;
-    if (isWorking && !DUPLICATES.contains(sqlState) && (isWrite || sqlState.startsWith("23"))) {
+    if (isWorking && !DUPLICATES.contains(sqlState) && (isWrite || isOfWrite(sqlState))) {
       job.note(steps -> steps.withFailure(error.sqlState));
       before = job.steps();
       hasFailedWrite = true;
     }
   }
 
+  /** Only a write violates a constraint, or fails because its transaction is read-only. */
+  private static boolean isOfWrite(String sqlState) {
+    return sqlState.startsWith("23") || sqlState.equals("25006");
+  }
+
   /** Asks now, because at the COMMIT a write of the job's caller would hold a lock too. */
   void workReturned() {
-    if (hasFailedWrite && !hasWritten && !mayHoldWriteLock()) {
+    boolean needsLock = hasFailedWrite || (mayHideWrite && job.steps().hasFailed());
+    if (needsLock && !hasWritten && !mayHoldWriteLock()) {
       before = JobSteps.NONE;
+      mayHideWrite = false;
     }
   }
 
@@ -130,16 +148,16 @@ final class HookedStep {
   }
 
   private JobSteps afterCommit(JobSteps steps, boolean withWriteLock) {
-    JobSteps after = hasWritten ? steps.withWrite() : steps;
+    JobSteps after = hasWritten || (mayHideWrite && withWriteLock) ? steps.withWrite() : steps;
     after = hasWritten || withWriteLock ? after.withMadeUp(before.failures()) : after;
-    boolean hasOnlyFailed = after.hasFailed() && !after.hasWritten() && !withWriteLock;
+    boolean hasOnlyFailed = after.hasLostWrite() && !after.hasWritten() && !withWriteLock;
     return isJobsOwn ? after.with(hasOnlyFailed ? Finish.NONE : Finish.COMMITTED) : after;
   }
 
   /** Adds the job's statements, with the mark if this COMMIT is what makes the job done. */
   void addToCommit(RoundTrip trip) {
     JobSteps steps = job.steps();
-    if (steps.hasFailed() && !hasWritten) {
+    if ((steps.hasFailed() || (mayHideWrite && !steps.hasWritten())) && !hasWritten) {
       trip.add(ASK_FOR_WRITE_LOCK, RoundTrip.NO_PARAMETERS, row -> holdsWriteLock = row != null);
     }
     if ((isJobsOwn || job.awaitsCommit()) && JobVerdict.of(ifCommitted(steps)).isDone()) {
@@ -176,7 +194,9 @@ final class HookedStep {
         error != null
             ? countsAsWrite(error)
             : !isReadOnly && (hasWritten || isEnlisted || (mustAsk && mayHoldWriteLock()));
-    if (losesWrite) {
+    if (losesWrite && isSeenByWork && error != null && hasLostNothing(error, isReadOnly)) {
+      job.note(steps -> steps.withAbort(error.sqlState));
+    } else if (losesWrite) {
       String sqlState = error == null ? "" : error.sqlState;
       job.note(isSeenByWork ? steps -> steps.withFailure(sqlState) : JobSteps::withAbandoned);
     }
@@ -188,6 +208,12 @@ final class HookedStep {
    */
   private boolean countsAsWrite(Abort error) {
     return !DUPLICATES.contains(error.sqlState) || error.isRepeated || statements > 1 || isEnlisted;
+  }
+
+  /** Such a failure keeps a job due only if the job has no transaction of its own that commits. */
+  private boolean hasLostNothing(Abort error, boolean isReadOnly) {
+    int duplicates = DUPLICATES.contains(error.sqlState) ? 1 : 0;
+    return isReadOnly || (!isEnlisted && possibleWrites <= duplicates);
   }
 
   /** Asks the server, unless the key is lost, in which case the connection may be about to end. */

@@ -84,7 +84,7 @@ final class OpenTransaction {
 
   /** Begins a call. A loss cancels the statement, if the call has one. */
   void beginStatement(Control control, @Nullable Statement statement) {
-    parts.forEach(part -> part.step.ifPresent(step -> step.count(control.statements())));
+    parts.forEach(part -> part.step.ifPresent(step -> step.count(control)));
     state = State.EXECUTING;
     running = statement;
   }

@@ -13,7 +13,7 @@
  *   <li>Blocks: Hold, CurrentBlock, Owner, Work.
  *   <li>The hook on the application's connections: JdbcProxy, HookedConnection, OpenTransaction,
  *       HookedTransaction, HookedStep, AssertedStatement, AssertedCommit, AssertingRole, Control,
- *       RowCounts, RoundTrip.
+ *       PlainReads, RowCounts, RoundTrip.
  *   <li>Entry points: Fence, Key, Leader, Leaders, Installer.
  * </ol>
  */
