@@ -1,6 +1,4 @@
 """What ships in the package: the SQLite extension, and the SQL edition for PostgreSQL."""
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -10,6 +8,8 @@ from ._errors import TOO_OLD, SetupError
 if TYPE_CHECKING:  # a Python without sqlite3 can still use PostgreSQL
     import sqlite3
 
+# Unlike a plain annotation, typing.get_type_hints leaves it unevaluated.
+type Sqlite3Connection = sqlite3.Connection
 SUFFIX = {"darwin": ".dylib", "win32": ".dll"}.get(sys.platform, ".so")
 NO_AIOSQLITE = ("fencedb does not support aiosqlite; use sqlite3 with Session, or PostgreSQL. To"
                 " call Fence's SQL through aiosqlite, run `await db.enable_load_extension(True);"
@@ -41,7 +41,7 @@ def loadable_path() -> str:
     return str(path)
 
 
-def load(connection: sqlite3.Connection) -> None:
+def load(connection: Sqlite3Connection) -> None:
     """Loads Fence into a SQLite connection that does not have it, and leaves extension loading
     disabled. Raises `SetupError` if that is impossible, or if the connection has a Fence older
     than 0.4.0.

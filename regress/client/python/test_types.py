@@ -88,3 +88,13 @@ def test_both_overloads_have_every_parameter(function):
                 for name, parameter in inspect.signature(one).parameters.items()]
 
     assert list(map(parameters, typing.get_overloads(function))) == [parameters(function)] * 2
+
+
+def test_the_hints_of_every_public_name_can_be_evaluated():
+    """Libraries for validation, injection and documentation do that."""
+    public = [getattr(fencedb, name) for name in fencedb.__all__]
+    members = [getattr(member, "fget", member) for kind in filter(inspect.isclass, public)
+               for name, member in inspect.getmembers(kind) if not re.match("_[^_]", name)]
+    functions = [one for one in public + members if inspect.isfunction(one)]
+    overloads = [one for function in functions for one in typing.get_overloads(function)]
+    assert sum(bool(typing.get_type_hints(one)) for one in public + functions + overloads) > 100
