@@ -8,6 +8,7 @@ import pytest
 from client.current_owner.stage import EXPECTED_IN_LOG
 from client.python.either import connector, do, fencedb, in_loop, inside
 from client.python.hooked import ENGINES, note_class
+from client.python.wallets import Table, sqlalchemy_models, stale
 
 pytestmark = [pytest.mark.also_oldest, EXPECTED_IN_LOG]
 on_each_driver = pytest.mark.parametrize("driver, engine",
@@ -187,3 +188,24 @@ def test_an_unsupported_sqlalchemy_is_an_error_of_setup(monkeypatch):
     monkeypatch.delattr(orm.Session, "_before_attach")
     with pytest.raises(fencedb.SetupError, match="SQLAlchemy 2.* lacks _before_attach"):
         fencedb.follow_owner(create_engine("postgresql+psycopg://"))
+
+
+@pytest.mark.parametrize("engine", ["sql"])
+@in_loop
+async def test_a_router_is_asked_once_for_each_query(place, stage, session):
+    from sqlalchemy import orm
+    table, asked = Table(stage), []
+
+    class Routing(orm.Session):
+        def get_bind(self, *arguments, **options):
+            asked.append(options)
+            return super().get_bind(*arguments, **options)
+
+    async with ENGINES["sqlalchemy"]().open(place[1]) as app:
+        with Routing(app.engine) as db:
+            wallet = db.get(sqlalchemy_models().Wallet, 1)
+            assert len(asked) == 1
+            table.set("cents = 100")
+            with stale(), session.acquire("app", "a"):
+                wallet.cents += 1
+    assert table.get() == 100

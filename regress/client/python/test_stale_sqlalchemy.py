@@ -3,7 +3,6 @@ import asyncio
 import contextlib
 import datetime
 import functools
-import itertools
 import pickle
 import uuid
 from decimal import Decimal
@@ -384,26 +383,6 @@ def test_a_merge_does_not_bring_back_a_deleted_row(orm, table, own, detached):
         orm.commit()
         orm.merge(ours)
     assert table.rows("SELECT id FROM wallet") == [(2,)]
-
-
-def test_a_router_is_asked_once_for_each_query(app, models, table, session):
-    from sqlalchemy import create_engine, orm, pool
-    replica = create_engine("postgresql+psycopg://", poolclass=pool.NullPool)
-    engines, chosen = itertools.cycle([app.engine, replica]), []
-
-    class Routing(orm.Session):
-        def get_bind(self, *_, **__):
-            chosen.append(app.engine if chosen and wallet else next(engines))
-            return chosen[-1]
-
-    wallet = None
-    with Routing() as db:
-        wallet = db.get(models.Wallet, 1)
-        assert chosen == [app.engine]
-        table.set("cents = 100")
-        with stale(), session.acquire("app", "a"):
-            wallet.cents += 1
-    assert table.get() == 100
 
 
 def test_bulk_save_objects_is_a_save(orm, table, own, detached):
