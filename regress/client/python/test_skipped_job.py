@@ -32,7 +32,7 @@ def application_with_a_done_job(place, stage):
 @in_loop
 async def test_only_the_statements_of_the_skipped_block_are_refused(open_app, stage, driver):
     async with open_app(driver) as app:
-        for around in contextlib.nullcontext, app.transaction:
+        for around in contextlib.nullcontext, app.transaction, lambda: app.session.acquire("a", 1):
             with unchecked():
                 async with app.once(), inside(around()):
                     await app.execute(WRITE % 100)
@@ -60,7 +60,7 @@ async def test_an_enclosing_owner_stays_current(open_app, stage):
 
 
 @in_loop
-async def test_a_block_inside_the_skipped_one_may_write_under_its_own_key(open_app, stage):
+async def test_a_due_job_inside_the_skipped_one_may_write(open_app, stage):
     async with open_app("pool") as app:
         async with app.once():
             with app.session.once("app", "hourly", 1) as hourly:
@@ -70,9 +70,6 @@ async def test_a_block_inside_the_skipped_one_may_write_under_its_own_key(open_a
                         await app.execute(WRITE % 100)
                     with hourly.use():
                         await app.execute(WRITE % 3)
-            with pytest.raises(fencedb.Refused, match="ZF00"), app.session.acquire("app", "a"):
-                stage.depose("a")
-                await app.execute(WRITE % 100)
             with unchecked():
                 await app.execute(WRITE % 100)
     stage.stored("1 2 3")

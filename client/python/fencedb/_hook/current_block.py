@@ -127,8 +127,10 @@ def current_blocks() -> list[Block]:
 
 
 def refusal_of_skipped_job() -> Refused | None:
-    """Returns the error for a statement, if the innermost block is that of a skipped job."""
-    for scope in visible_scopes()[-1:]:
+    """Returns the error for a statement, if the innermost job is one that was skipped."""
+    for scope in reversed(visible_scopes()):
+        if isinstance(scope, Block) and scope.ownership.job:
+            break
         if isinstance(scope, Skipped):
             return Refused(f"the job of {describe(*scope.ownership.lease.name)} is skipped, but its"
                            " block uses the database; put the job's work under `if owner:`, and"
