@@ -71,6 +71,7 @@ abstract class Cases {
               new JobCases(),
               new EntityCases(),
               new WalletCases(),
+              new BasketCases(),
               new EscapeCases(),
               new AsyncCases(),
               new ShedLockCases(),

@@ -370,8 +370,8 @@ final class EntityCases extends Cases {
   }
 
   @Case
-  void aSumThatFallsToZeroIsStale() {
-    assertStale("its field price", this::cart, "UPDATE item SET price = 0");
+  void aSumMayFallToZero() {
+    assertSees("UPDATE item SET price = 0", cart -> cart.price, 0);
   }
 
   @Case

@@ -46,6 +46,7 @@ import org.springframework.transaction.event.TransactionalEventListener;
   V1__Install.class,
   Shop.Billing.class,
   Shop.Mailer.class,
+  BasketCases.Baskets.class,
   JobCases.Jobs.class,
   WalletCases.Wallets.class
 })

@@ -36,6 +36,11 @@ final class V1__Install extends BaseJavaMigration {
             id int PRIMARY KEY, balance int, holder text, rate numeric(5, 2), opened timestamptz(3),
             settings jsonb, parent_id int);
           CREATE TABLE payment (id serial PRIMARY KEY, wallet_id int, cents int);
+          CREATE TABLE basket (id int, total int, note text, weight numeric, packed timestamptz);
+          CREATE TABLE basket_tags (basket_id int, name text);
+          CREATE TABLE fruit (id int, basket_id int, cents int);
+          CREATE TABLE memo (id int, version int, deleted timestamptz, city text, fruit_id int);
+          CREATE TABLE draft (id int, deleted boolean, purged boolean);
           CREATE TABLE coupon (id int, version int, uses int, cart_id int)
           """);
       statement.execute(

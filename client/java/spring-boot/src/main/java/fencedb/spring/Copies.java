@@ -3,6 +3,7 @@ package fencedb.spring;
 import static org.hibernate.bytecode.enhance.spi.LazyPropertyInitializer.UNFETCHED_PROPERTY;
 
 import java.sql.Connection;
+import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.List;
@@ -14,14 +15,18 @@ import org.hibernate.Session;
 import org.hibernate.bytecode.enhance.spi.LazyPropertyInitializer;
 import org.hibernate.engine.spi.EntityKey;
 import org.hibernate.engine.spi.SessionImplementor;
+import org.hibernate.exception.SQLGrammarException;
 import org.hibernate.internal.FilterImpl;
 import org.hibernate.persister.entity.EntityPersister;
 import org.jspecify.annotations.Nullable;
+import org.springframework.dao.InvalidDataAccessResourceUsageException;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /** A second session, which reads rows again as the caller's session would read them. */
 final class Copies implements AutoCloseable {
   private static final int BATCH_SIZE = 256;
 
+  final Rounding rounding;
   private final Session caller;
   private final Connection connection;
   private final SessionImplementor session;
@@ -29,6 +34,7 @@ final class Copies implements AutoCloseable {
   private Copies(Session caller, Connection connection) {
     this.caller = caller;
     this.connection = connection;
+    rounding = new Rounding(connection);
     session = (SessionImplementor) caller.sessionWithOptions().connection(connection).openSession();
     session.setCacheMode(CacheMode.IGNORE);
     session.setHibernateFlushMode(FlushMode.MANUAL);
@@ -52,24 +58,46 @@ final class Copies implements AutoCloseable {
 
   /**
    * Reads on the caller's connection, which sees the caller's own writes and need not wait for a
-   * full pool. It reads in a transaction, because a large object needs one.
+   * full pool. It reads in a transaction, because a large object needs one. It ends a transaction
+   * that it has begun, because the next one could not set its isolation level otherwise.
    */
   static void read(Session caller, Consumer<Copies> reader) {
     caller.doWork(
         connection -> {
           boolean isAutoCommit = connection.getAutoCommit();
-          if (isAutoCommit) {
+          boolean begins = mayBegin(caller, connection);
+          if (begins) {
             connection.setAutoCommit(false);
           }
           try (var copies = new Copies(caller, connection)) {
             reader.accept(copies);
           } finally {
-            if (isAutoCommit) {
+            if (begins) {
               connection.rollback();
-              connection.setAutoCommit(true);
+              connection.setAutoCommit(isAutoCommit);
             }
           }
         });
+  }
+
+  /**
+   * Whether the connection is known to have no open transaction, so that a rollback loses nothing.
+   */
+  private static boolean mayBegin(Session caller, Connection connection) throws SQLException {
+    if (!connection.getAutoCommit()
+        && (((SessionImplementor) caller).isTransactionInProgress()
+            || TransactionSynchronizationManager.isActualTransactionActive()
+            || !connection.getMetaData().getDatabaseProductName().equals("PostgreSQL"))) {
+      return false;
+    }
+    try {
+      // JDBC has no such question, but pgjdbc refuses this call in a transaction, and sends
+      // nothing.
+      connection.setReadOnly(connection.isReadOnly());
+      return true;
+    } catch (SQLException e) {
+      return false;
+    }
   }
 
   /** Opens an empty session. A batch reorders callbacks, so a callback's result needs one. */
@@ -85,8 +113,23 @@ final class Copies implements AutoCloseable {
 
   /** Returns a row's entity, or null if the row is gone. */
   @Nullable Object load(EntityPersister persister, Object id) {
-    Object copy = session.immediateLoad(persister.getEntityName(), id);
-    return persister.isInstance(copy) ? copy : null;
+    try {
+      Object copy = session.immediateLoad(persister.getEntityName(), id);
+      return persister.isInstance(copy) ? copy : null;
+    } catch (SQLGrammarException e) {
+      throw new InvalidDataAccessResourceUsageException(
+          "Fence cannot read the entity "
+              + persister.getEntityName()
+              + " again, which is from before the key; if it only holds the result of a native"
+              + " query, detach it before you take the key, or use a record instead: "
+              + e.getSQLException().getMessage(),
+          e);
+    }
+  }
+
+  /** Returns a row's values, even if a restriction or a filter hides it, or null if it is gone. */
+  Object @Nullable [] row(EntityPersister persister, Object id) {
+    return persister.getDatabaseSnapshot(id, session);
   }
 
   /** Returns a copy's property, also if bytecode enhancement has left it unfetched. */

@@ -1,70 +1,120 @@
 package fencedb.spring;
 
-import jakarta.persistence.EntityListeners;
-import jakarta.persistence.Id;
-import jakarta.persistence.PostLoad;
+import fencedb.spring.Snapshot.Property;
 import java.lang.reflect.Field;
-import java.lang.reflect.Modifier;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Deque;
 import java.util.IdentityHashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
+import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
-import java.util.stream.Stream;
-import org.hibernate.persister.entity.EntityPersister;
 import org.jspecify.annotations.Nullable;
 import org.springframework.beans.BeanUtils;
 import org.springframework.util.ReflectionUtils;
 
 /**
- * The transient fields that a {@code @PostLoad} callback may have computed from changed rows. They
- * are taken from a copy, because a callback that runs again may add to its earlier result.
+ * The values that a {@code @PostLoad} callback may have computed from changed rows. They are taken
+ * from a copy, because a callback that runs again may add to its earlier result. As for a column,
+ * three values decide: as it was after the load, as the entity holds it, and as the copy has it.
  */
 final class DerivedValues {
-  private DerivedValues() {}
+  private final States states;
+  private final LoadedEntity one;
+  private final Snapshot held;
+  private final Snapshot fresh;
+  private final Snapshot before;
+  private final boolean hasRun;
 
-  /** Returns the assignments to make, or throws {@link StaleObject}. It changes nothing. */
+  private DerivedValues(States states, LoadedEntity one, Object copy) {
+    this.states = states;
+    this.one = one;
+    held = Snapshot.of(states, one.persister, one.entity);
+    fresh = Snapshot.of(states, one.persister, copy);
+    Snapshot noted = AsLoaded.snapshot(one.entry);
+    hasRun = noted != null;
+    before = noted != null ? noted : Snapshot.ofNew(one.persister);
+  }
+
+  /** Returns the assignments to make, or throws {@link StaleObject}. It changes no entity. */
   static List<Runnable> plan(States states, List<LoadedEntity> entities, Copies copies) {
     List<Runnable> assignments = new ArrayList<>();
     for (LoadedEntity one : affected(states, entities)) {
-      List<Field> fields =
-          hasCallback(one.entity.getClass()) ? transients(one.persister) : List.of();
-      if (!fields.isEmpty()) {
+      if (!one.isHidden() && AsLoaded.hasCallback(one.session, one.entity)) {
         try (Copies alone = copies.alone()) {
           Object copy = one.copyIn(alone);
-          fields.forEach(field -> plan(one, field, read(field, copy), assignments));
+          var values = new DerivedValues(states, one, copy);
+          values.held.properties().forEach((i, now) -> values.planProperty(i, now, alone, copy));
+          values.held.transients().keySet().forEach(field -> values.planField(field, assignments));
+          assignments.add(() -> AsLoaded.note(one.entry, values.fresh));
         }
       }
     }
     return assignments;
   }
 
-  private static void plan(
-      LoadedEntity one, Field field, @Nullable Object value, List<Runnable> assignments) {
-    if (Objects.deepEquals(read(field, one.entity), value)) {
+  private void planProperty(int index, Property now, Copies alone, Object copy) {
+    Property wanted = fresh.properties().get(index);
+    if (wanted == null || one.isVersion(index)) {
+      return; // No callback has fetched this lazy property, or the version is to stay.
+    }
+    Property base = baseOf(index, now);
+    String name = one.persister.getPropertyNames()[index];
+    if (one.takes(index) || (!now.isSame(wanted) && now.isSame(base))) {
+      // The copy's object takes the old one's place, and must not lead to other copies.
+      if (!now.hasTransientsOf(wanted)
+          && (one.persister.getPropertyTypes()[index].isCollectionType()
+              || !wanted.transients().values().stream().allMatch(DerivedValues::isPlain))) {
+        throw stale(name);
+      }
+      one.take(index, alone, copy);
+    } else if (!now.isSame(wanted)) {
+      boolean isOnlyCallers =
+          alone.rounding.isStoredAs(one.columnsOf(index), base.state(), wanted.state())
+              && (wanted.hasTransientsOf(now) || (hasRun && wanted.hasTransientsOf(base)));
+      if (!isOnlyCallers) {
+        throw stale(name);
+      }
+    }
+  }
+
+  /** Once the session has written the row, only a change since then is unsaved. */
+  private Property baseOf(int index, Property now) {
+    Property noted = before.properties().get(index);
+    if (noted != null && !AsLoaded.isWritten(one.entry)) {
+      return noted;
+    }
+    Object[] loaded = one.entry.getLoadedState();
+    Object state =
+        loaded == null
+            ? now.state()
+            : states.of(one.persister.getPropertyTypes()[index], loaded[index]);
+    return new Property(state, noted == null ? Map.of() : noted.transients());
+  }
+
+  private void planField(Field field, List<Runnable> assignments) {
+    Object now = held.transients().get(field);
+    Object wanted = fresh.transients().get(field);
+    Object base = before.transients().get(field);
+    if (Objects.deepEquals(now, wanted) || (hasRun && Objects.deepEquals(base, wanted))) {
       return;
+    } else if (!isPlain(wanted) || !Objects.deepEquals(now, base)) {
+      throw stale(field.getName());
     }
-    // If a new instance has this value too, the caller may have set the field, and not a callback.
-    Object blank = BeanUtils.instantiateClass(one.entity.getClass());
-    if (value == null || !isPlain(value) || value.equals(read(field, blank))) {
-      throw one.stale(
-          "@PostLoad may have computed its field "
-              + field.getName()
-              + " from rows that have changed; compute that value after you have taken the key");
-    }
-    assignments.add(() -> ReflectionUtils.setField(field, one.entity, value));
+    assignments.add(() -> ReflectionUtils.setField(field, one.entity, wanted));
   }
 
-  private static boolean isPlain(Object value) {
-    return BeanUtils.isSimpleValueType(value.getClass());
+  private StaleObject stale(String field) {
+    return one.stale(
+        "@PostLoad may have computed its field "
+            + field
+            + " from rows that have changed; compute that value after you have taken the key");
   }
 
-  private static @Nullable Object read(Field field, Object entity) {
-    ReflectionUtils.makeAccessible(field);
-    return ReflectionUtils.getField(field, entity);
+  private static boolean isPlain(@Nullable Object value) {
+    return value == null || BeanUtils.isSimpleValueType(value.getClass());
   }
 
   /** Returns the changed entities, and those that refer to one, directly or through others. */
@@ -89,30 +139,5 @@ final class DerivedValues {
       }
     }
     return found;
-  }
-
-  private static boolean hasCallback(@Nullable Class<?> type) {
-    if (type == null) {
-      return false;
-    }
-    EntityListeners listeners = type.getAnnotation(EntityListeners.class);
-    return Stream.of(type.getDeclaredMethods()).anyMatch(m -> m.isAnnotationPresent(PostLoad.class))
-        || (listeners != null && Stream.of(listeners.value()).anyMatch(DerivedValues::hasCallback))
-        || hasCallback(type.getSuperclass());
-  }
-
-  private static List<Field> transients(EntityPersister persister) {
-    List<String> mapped = List.of(persister.getPropertyNames());
-    List<Field> fields = new ArrayList<>();
-    ReflectionUtils.doWithFields(
-        persister.getMappedClass(),
-        fields::add,
-        field ->
-            !Modifier.isStatic(field.getModifiers())
-                && !mapped.contains(field.getName())
-                && !field.getName().equals(persister.getIdentifierPropertyName())
-                && !field.isAnnotationPresent(Id.class)
-                && !field.getName().startsWith("$$_hibernate"));
-    return fields;
   }
 }

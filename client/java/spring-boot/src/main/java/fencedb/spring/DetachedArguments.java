@@ -22,6 +22,7 @@ import org.hibernate.engine.spi.CascadingActions;
 import org.hibernate.engine.spi.EntityKey;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
 import org.hibernate.engine.spi.SessionImplementor;
+import org.hibernate.metamodel.mapping.ModelPart;
 import org.hibernate.persister.entity.EntityPersister;
 import org.hibernate.type.CollectionType;
 import org.hibernate.type.ComponentType;
@@ -160,28 +161,43 @@ final class DetachedArguments {
   private boolean isSame(EntityPersister persister, Object entity, Object copy, Copies copies) {
     if (persister.isVersioned()) {
       return isSame(
-          persister.getVersionType(), persister.getVersion(entity), persister.getVersion(copy));
+          copies.rounding,
+          persister.getVersionMapping(),
+          persister.getVersionType(),
+          persister.getVersion(entity),
+          persister.getVersion(copy));
     }
     Object[] values = persister.getValues(entity);
     return Copies.properties(persister, values).stream()
         .allMatch(
             i ->
                 isSame(
-                    persister.getPropertyTypes()[i], values[i], copies.value(persister, copy, i)));
+                    copies.rounding,
+                    persister.getAttributeMapping(i),
+                    persister.getPropertyTypes()[i],
+                    values[i],
+                    copies.value(persister, copy, i)));
   }
 
-  private boolean isSame(Type type, @Nullable Object held, @Nullable Object stored) {
+  private boolean isSame(
+      Rounding rounding,
+      ModelPart columns,
+      Type type,
+      @Nullable Object held,
+      @Nullable Object stored) {
     if (type instanceof CollectionType plural) {
       return !Hibernate.isInitialized(held)
-          || States.isStoredAs(states.rows(plural, held), states.rows(plural, stored));
+          || rounding.isStoredAs(
+              states.columnsOf(plural), states.rows(plural, held), states.rows(plural, stored));
     } else if (type instanceof ComponentType embedded) {
       for (int i = 0; i < embedded.getSubtypes().length; i++) {
         Object part = States.part(embedded, held, i);
-        if (!isSame(embedded.getSubtypes()[i], part, States.part(embedded, stored, i))) {
+        if (!isSame(
+            rounding, columns, embedded.getSubtypes()[i], part, States.part(embedded, stored, i))) {
           return false;
         }
       }
     }
-    return States.isStoredAs(states.of(type, held), states.of(type, stored));
+    return rounding.isStoredAs(columns, states.of(type, held), states.of(type, stored));
   }
 }

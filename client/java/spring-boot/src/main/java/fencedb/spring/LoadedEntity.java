@@ -8,6 +8,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
+import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import org.hibernate.Hibernate;
 import org.hibernate.collection.spi.PersistentCollection;
@@ -16,7 +17,9 @@ import org.hibernate.engine.spi.CollectionKey;
 import org.hibernate.engine.spi.EntityEntry;
 import org.hibernate.engine.spi.EntityKey;
 import org.hibernate.engine.spi.SessionImplementor;
+import org.hibernate.metamodel.mapping.ModelPart;
 import org.hibernate.persister.entity.EntityPersister;
+import org.hibernate.type.BasicType;
 import org.hibernate.type.CollectionType;
 import org.hibernate.type.ComponentType;
 import org.hibernate.type.Type;
@@ -40,13 +43,14 @@ final class LoadedEntity {
   final Object entity;
   final EntityEntry entry;
   final EntityPersister persister;
-  private final SessionImplementor session;
+  final SessionImplementor session;
   private final States states;
   private final ReplacedValues replaced;
   private final List<Change> changes = new ArrayList<>();
   private final List<Many> collections = new ArrayList<>();
   private final IdentityHashMap<Object, Object> successors = new IdentityHashMap<>();
   private boolean hasChanged;
+  private boolean isHidden;
 
   LoadedEntity(
       SessionImplementor session,
@@ -72,6 +76,11 @@ final class LoadedEntity {
     return hasChanged;
   }
 
+  /** Whether the entity has no copy, because the session's own write has hidden its row. */
+  boolean isHidden() {
+    return isHidden;
+  }
+
   StaleObject stale(String problem) {
     return new StaleObject(persister.getEntityName(), entry.getId(), problem);
   }
@@ -86,6 +95,10 @@ final class LoadedEntity {
 
   /** Decides what to copy, or throws {@link StaleObject}. It changes nothing. */
   void compare(Copies copies) {
+    if (copies.load(persister, entry.getId()) == null && isHiddenByOwnWrite(copies)) {
+      isHidden = true;
+      return;
+    }
     Object copy = copyIn(copies);
     Object[] held = persister.getValues(entity);
     // A read-only entity has no loaded state.
@@ -99,19 +112,62 @@ final class LoadedEntity {
       Object before = states.of(type, loaded[i]);
       Object now = states.of(type, stored);
       if (!before.equals(now)) {
-        boolean isRounded = States.isStoredAs(before, now);
+        boolean isRounded = copies.rounding.isStoredAs(columnsOf(i), before, now);
         hasChanged |= !isRounded;
         if (before.equals(states.of(type, held[i]))) {
-          changes.add(new Change(i, copies.value(persister, copy, i), stored));
+          take(i, copies, copy);
         } else if (!isRounded) {
           throw conflict(i);
         }
       }
-      compareCollections(i, type, loaded[i], held[i], stored);
+      compareCollections(copies.rounding, i, type, loaded[i], held[i], stored);
     }
   }
 
-  private boolean isVersion(int index) {
+  /**
+   * After a soft delete, the row is still as this session has written it. A version alone would not
+   * do, because another's SQL may hide a row without raising that, and a write would then undo it.
+   */
+  private boolean isHiddenByOwnWrite(Copies copies) {
+    Object[] loaded = entry.getLoadedState();
+    Object[] row = AsLoaded.isWritten(entry) ? copies.row(persister, entry.getId()) : null;
+    if (loaded == null || row == null) {
+      return false;
+    }
+    Type[] types = persister.getPropertyTypes();
+    // Hibernate reads such a row without its embedded objects, so only a version vouches for them.
+    if (!persister.isVersioned() && Stream.of(types).anyMatch(Type::isComponentType)) {
+      return false;
+    }
+    int[] modified = persister.findModified(row, loaded, entity, session);
+    return modified == null
+        || IntStream.of(modified)
+            .allMatch(
+                i ->
+                    types[i] instanceof BasicType<?> type
+                        ? copies.rounding.isStoredAs(
+                            columnsOf(i), states.of(type, loaded[i]), states.of(type, row[i]))
+                        : types[i].isComponentType());
+  }
+
+  ModelPart columnsOf(int index) {
+    return persister.getAttributeMapping(index);
+  }
+
+  /** Whether a property is to be copied. */
+  boolean takes(int index) {
+    return changes.stream().anyMatch(change -> change.index == index);
+  }
+
+  /** Decides to take a property from this copy, and from no other. */
+  void take(int index, Copies copies, Object copy) {
+    changes.removeIf(change -> change.index == index);
+    changes.add(
+        new Change(
+            index, copies.value(persister, copy, index), copies.stored(persister, copy, index)));
+  }
+
+  boolean isVersion(int index) {
     return persister.isVersioned()
         && persister.getVersionMapping().getVersionAttribute().getStateArrayPosition() == index;
   }
@@ -124,6 +180,7 @@ final class LoadedEntity {
   }
 
   private void compareCollections(
+      Rounding rounding,
       int index,
       Type type,
       @Nullable Object loaded,
@@ -132,6 +189,7 @@ final class LoadedEntity {
     if (type instanceof ComponentType embedded) {
       for (int i = 0; i < embedded.getSubtypes().length; i++) {
         compareCollections(
+            rounding,
             index,
             embedded.getSubtypes()[i],
             States.part(embedded, loaded, i),
@@ -144,12 +202,15 @@ final class LoadedEntity {
         return; // It has not been read, or it is new and has not been stored.
       }
       Object snapshot = snapshotOf(many);
+      ModelPart columns = states.columnsOf(plural);
       if (held == loaded && states.rows(plural, snapshot).equals(states.rows(plural, held))) {
         boolean isStale =
-            !States.isStoredAs(states.contents(plural, held), states.contents(plural, stored));
+            !rounding.isStoredAs(
+                columns, states.contents(plural, held), states.contents(plural, stored));
         hasChanged |= isStale;
         collections.add(new Many(index, plural, loaded, isStale));
-      } else if (!States.isStoredAs(states.rows(plural, snapshot), states.rows(plural, stored))
+      } else if (!rounding.isStoredAs(
+              columns, states.rows(plural, snapshot), states.rows(plural, stored))
           && !isOnlyAhead(plural, snapshot, held, stored)) {
         throw conflict(index);
       }

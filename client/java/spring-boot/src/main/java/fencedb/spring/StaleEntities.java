@@ -6,6 +6,7 @@ import org.jspecify.annotations.Nullable;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.core.PriorityOrdered;
+import org.springframework.dao.InvalidDataAccessResourceUsageException;
 import org.springframework.util.ClassUtils;
 
 /**
@@ -58,7 +59,7 @@ final class StaleEntities {
   private static void read(Runnable action) {
     try {
       Fence.unfenced(action::run);
-    } catch (StaleObject e) {
+    } catch (StaleObject | InvalidDataAccessResourceUsageException e) {
       CallersTransaction.markForRollback();
       CallersSession.markForRollback();
       throw e;

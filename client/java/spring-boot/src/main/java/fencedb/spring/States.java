@@ -3,27 +3,20 @@ package fencedb.spring;
 import static java.util.stream.Collectors.counting;
 import static java.util.stream.Collectors.groupingBy;
 
-import java.math.BigDecimal;
-import java.math.RoundingMode;
 import java.nio.ByteBuffer;
-import java.sql.Timestamp;
-import java.time.Duration;
-import java.time.temporal.ChronoField;
-import java.time.temporal.Temporal;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collection;
-import java.util.Date;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.function.Consumer;
-import java.util.stream.IntStream;
 import org.hibernate.Hibernate;
 import org.hibernate.engine.spi.EntityKey;
 import org.hibernate.engine.spi.SessionImplementor;
 import org.hibernate.engine.spi.TypedValue;
+import org.hibernate.metamodel.mapping.ModelPart;
 import org.hibernate.persister.collection.CollectionPersister;
 import org.hibernate.persister.entity.EntityPersister;
 import org.hibernate.proxy.HibernateProxy;
@@ -97,9 +90,17 @@ final class States {
     return session.getFactory().getMappingMetamodel().getCollectionDescriptor(type.getRole());
   }
 
+  Type elementType(CollectionType type) {
+    return type.getElementType(session.getFactory());
+  }
+
+  ModelPart columnsOf(CollectionType type) {
+    return mappingOf(type).getAttributeMapping().getElementDescriptor();
+  }
+
   /** Returns the states of the elements of a collection or an array, or of a map's entries. */
   List<Object> elements(CollectionType type, @Nullable Object many) {
-    Type ofElements = type.getElementType(session.getFactory());
+    Type ofElements = elementType(type);
     List<Object> states = new ArrayList<>();
     if (many instanceof Map<?, ?> map) {
       map.forEach((key, one) -> states.add(List.of(ofKey(key), of(ofElements, one))));
@@ -123,6 +124,11 @@ final class States {
         : Arrays.asList(ObjectUtils.toObjectArray(many));
   }
 
+  /** Returns the elements of a collection or an array, or a map's values. */
+  static Collection<?> values(Object many) {
+    return members(many instanceof Map<?, ?> map ? map.values() : many);
+  }
+
   /** Returns a collection's state, which has an order only if its mapping has one. */
   Object contents(CollectionType type, @Nullable Object many) {
     CollectionPersister mapping = mappingOf(type);
@@ -143,9 +149,8 @@ final class States {
     if (value == null || !Hibernate.isInitialized(value)) {
       return;
     } else if (type instanceof CollectionType plural) {
-      Type ofElements = plural.getElementType(session.getFactory());
-      members(value instanceof Map<?, ?> map ? map.values() : value)
-          .forEach(one -> forEachEntity(ofElements, one, visitor));
+      Type ofElements = elementType(plural);
+      values(value).forEach(one -> forEachEntity(ofElements, one, visitor));
     } else if (type instanceof ComponentType embedded) {
       for (int i = 0; i < embedded.getSubtypes().length; i++) {
         forEachEntity(embedded.getSubtypes()[i], part(embedded, value, i), visitor);
@@ -157,49 +162,5 @@ final class States {
 
   static @Nullable Object part(ComponentType type, @Nullable Object embedded, int index) {
     return embedded == null ? null : type.getPropertyValues(embedded)[index];
-  }
-
-  /** Whether the second state is the first, or what the database may make of it by rounding. */
-  static boolean isStoredAs(Object saved, Object stored) {
-    if (saved.equals(stored)) {
-      return true;
-    } else if (saved instanceof List<?> one && stored instanceof List<?> other) {
-      return one.size() == other.size()
-          && IntStream.range(0, one.size()).allMatch(i -> isStoredAs(one.get(i), other.get(i)));
-    } else if (saved instanceof Map<?, ?> one && stored instanceof Map<?, ?> other) {
-      return one.size() == other.size()
-          && one.entrySet().stream().allMatch(count -> isStoredIn(count, other));
-    }
-    return saved instanceof TypedValue one
-        && stored instanceof TypedValue other
-        && isRounded(comparable(one.getValue()), comparable(other.getValue()));
-  }
-
-  private static boolean isStoredIn(Map.Entry<?, ?> count, Map<?, ?> stored) {
-    return stored.entrySet().contains(count)
-        || stored.entrySet().stream()
-            .filter(other -> other.getValue().equals(count.getValue()))
-            .anyMatch(other -> isStoredAs(count.getKey(), other.getKey()));
-  }
-
-  private static Object comparable(Object value) {
-    return value instanceof Timestamp || value.getClass() == Date.class
-        ? ((Date) value).toInstant()
-        : value;
-  }
-
-  private static boolean isRounded(Object saved, Object stored) {
-    if (saved instanceof BigDecimal one && stored instanceof BigDecimal other) {
-      return one.setScale(other.scale(), RoundingMode.HALF_UP).compareTo(other) == 0;
-    } else if (saved instanceof Temporal one
-        && stored instanceof Temporal other
-        && other.isSupported(ChronoField.NANO_OF_SECOND)) {
-      long unit = 1;
-      while (unit < 1_000_000_000 && other.get(ChronoField.NANO_OF_SECOND) % (unit * 10) == 0) {
-        unit *= 10;
-      }
-      return Duration.between(one, other).abs().compareTo(Duration.ofNanos(unit)) < 0;
-    }
-    return false;
   }
 }
