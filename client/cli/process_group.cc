@@ -21,6 +21,8 @@ struct ProcessGroup::Shared {
   const pid_t runner = getpid();
   std::atomic<bool> missed_deadline = false;
   std::atomic<int> start_error = 0;
+  std::atomic<bool> has_own_session = false;
+  std::atomic<int> stopped_by = 0;  // The session's leader reports a stop of the command here.
 };
 
 namespace {
@@ -103,6 +105,14 @@ void add_inherited(std::vector<std::string>* variables) {
   }
 }
 
+// Otherwise a connection or a lock would outlast its use in the parent. Each new descriptor is the
+// lowest free one, and the parent has only a few of its own.
+void close_files(int newest) {
+  for (int file = newest + 256; file >= 0; --file) {
+    close(file);
+  }
+}
+
 }  // namespace
 
 ProcessGroup::ProcessGroup(bool single_child) : single_child_(single_child) {
@@ -157,10 +167,9 @@ void ProcessGroup::watch(int lifeline) const {
 }
 
 std::vector<Process> ProcessGroup::processes() const {
-  const pid_t group = shared_->group;
-  const pid_t session = shared_->session;
-  return group == 0 ? std::vector<Process>()
-                    : processes_in(session, session == group ? 0 : shared_->runner);
+  return shared_->group == 0
+             ? std::vector<Process>()
+             : processes_in(shared_->session, shared_->has_own_session ? 0 : shared_->runner);
 }
 
 void ProcessGroup::signal_all(int number) const {
@@ -228,36 +237,75 @@ void ProcessGroup::start(std::vector<std::string> command, std::vector<std::stri
   const pid_t child = fork();
   check_call(child >= 0, "fork");
   if (child == 0) {
-    leave_our_group();
+    // A session also holds the groups that the command makes, as timeout(1) does. But a new session
+    // would have no terminal.
+    const pid_t parent = terminal_ < 0 ? fork_in_new_session(placed[1]) : shared_->runner;
+    setpgid(0, 0);
+    shared_->session = getsid(0);
+    shared_->group = getpid();
     close(placed[1]);
     for (const int number : forwarded) {
       handle_unless_ignored(number, SIG_DFL);
     }
     blocked.restore();
-    execute(words.data(), environment.data());
+    execute(parent, words.data(), environment.data());
   }
   close(placed[1]);
   char unused = 0;
   check_call(read(placed[0], &unused, 1) == 0, "read");
   close(placed[0]);
-  group_ = child;
+  group_ = shared_->group;
+  errno = shared_->start_error;
+  check_call(group_ != 0, "fork");
 }
 
-// A session also holds the groups that the command makes, as timeout(1) does. But a new session
-// would have no terminal.
-void ProcessGroup::leave_our_group() const {
-  if (terminal_ < 0) {
-    setsid();
-  } else {
-    setpgid(0, 0);
+// Returns only in the new process, with the ID of its parent, which leads the session. As the
+// leader, the command could not call setpgid(), and TSTP would not stop its group.
+pid_t ProcessGroup::fork_in_new_session(int newest_file) const {
+  const pid_t leader = setsid();
+  shared_->has_own_session = true;
+  prctl(PR_SET_NAME, "lease-session");
+  prctl(PR_SET_CHILD_SUBREAPER, 1);
+  prctl(PR_SET_PDEATHSIG, SIGKILL);
+  const pid_t command = getppid() == shared_->runner ? fork() : -1;
+  if (command < 0) {
+    shared_->start_error = errno;
+    _exit(126);
   }
-  shared_->session = getsid(0);
-  shared_->group = getpid();
+  if (command > 0) {
+    close_files(newest_file);
+    lead_session(command);
+  }
+  return leader;
+}
+
+// Passes stops and signals on to the runner. It exits without reaping the command, so the runner
+// inherits that with its status, and all other children.
+void ProcessGroup::lead_session(pid_t command) const {
+  sigset_t all;
+  sigfillset(&all);
+  for (;;) {
+    siginfo_t event{};
+    waitid(P_ALL, 0, &event, WEXITED | WNOHANG | WNOWAIT);
+    if (event.si_pid == command) {
+      kill(-command, SIGCONT);  // Our exit would send HUP to a group that has a stopped member.
+      _exit(0);
+    }
+    if (event.si_pid != 0) {
+      waitpid(event.si_pid, nullptr, 0);
+    } else if (waitid(P_PID, command, &event, WSTOPPED | WCONTINUED | WNOHANG) == 0 &&
+               event.si_pid != 0) {
+      shared_->stopped_by = event.si_code == CLD_STOPPED ? event.si_status : 0;
+      kill(shared_->runner, SIGCHLD);
+    } else if (sigwaitinfo(&all, &event) > 0 && event.si_signo != SIGCHLD &&
+               event.si_pid != shared_->runner) {
+      kill(shared_->runner, event.si_signo);
+    }
+  }
 }
 
 // Runs between fork and exec of a process with threads, so it must not allocate or lock.
-void ProcessGroup::execute(char** command, char** variables) const {
-  const pid_t parent = shared_->runner;
+void ProcessGroup::execute(pid_t parent, char** command, char** variables) const {
   prctl(PR_SET_PDEATHSIG, SIGKILL);  // in case the watchdog is killed together with the parent
   if (getppid() != parent || now() >= shared_->deadline.load()) {
     shared_->missed_deadline = true;
@@ -284,6 +332,34 @@ bool ProcessGroup::supervise() {
     }
   }
   was_stopped_ = status_ ? was_stopped_ : last_ending != 0;
+  reap();
+  siginfo_t unused;
+  const bool is_gone = status_ &&
+                       waitid(P_PGID, group_, &unused, WEXITED | WNOHANG | WNOWAIT) != 0 &&
+                       processes().empty();
+  if (!is_gone && missed_deadline()) {
+    not_stopped_ = beyond_reach();
+  }
+  if (is_gone || !not_stopped_.empty()) {
+    pass_terminal(group_, getpgrp());
+    was_asked_to_end_ = last_ending != 0;
+    shared_->group = group_ = 0;
+  }
+  return group_ != 0;
+}
+
+// Returns all that is left if none of it may be killed, and otherwise nothing.
+std::vector<Process> ProcessGroup::beyond_reach() const {
+  std::vector<Process> left = processes();
+  // The option hidepid of /proc hides the processes of other users.
+  if (left.empty() && !may_signal(-group_)) {
+    left.push_back({.id = group_, .name = "process group"});
+  }
+  const bool can_end = std::ranges::any_of(left, may_signal, &Process::id);
+  return can_end ? std::vector<Process>() : left;
+}
+
+void ProcessGroup::reap() {
   int how = 0;
   for (pid_t child = 0; (child = waitpid(-1, &how, WNOHANG | WUNTRACED)) > 0;) {
     if (child == watchdog_ && !WIFSTOPPED(how)) {
@@ -294,15 +370,13 @@ bool ProcessGroup::supervise() {
       wants_terminal_ = false;
       pass_terminal(group_, getpgrp());
       status_ = WIFEXITED(how) ? WEXITSTATUS(how) : 128 + WTERMSIG(how);
+    } else if (child == shared_->session && WIFSTOPPED(how)) {
+      kill(child, SIGCONT);  // A stopped leader would hide the command's end.
     }
   }
-  siginfo_t unused;
-  if (status_ && waitid(P_PGID, group_, &unused, WEXITED | WNOHANG | WNOWAIT) != 0 &&
-      processes().empty()) {
-    was_asked_to_end_ = last_ending != 0;
-    shared_->group = group_ = 0;
+  if (const int number = shared_->stopped_by.exchange(0); number != 0 && !status_) {
+    follow_stop(number);
   }
-  return group_ != 0;
 }
 
 void ProcessGroup::forward(int number) const {

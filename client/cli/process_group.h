@@ -42,7 +42,8 @@ class ProcessGroup {
   // Starts the command, found in PATH. variables: NAME=VALUE, added to the environment. From now
   // on, signals to this process are forwarded by supervise(), to the command's own process group.
   void start(std::vector<std::string> command, std::vector<std::string> variables);
-  // Forwards signals, follows job control and reaps. Returns false once the whole group is gone.
+  // Forwards signals, follows job control and reaps. Returns false once the whole group is gone, or
+  // if the deadline has passed and this process may not kill any of the rest.
   bool supervise();
   // Sleeps until supervise() has work, wake() is called, or `end`.
   static void wait(Instant end);
@@ -50,6 +51,8 @@ class ProcessGroup {
   // Those of the group that still run.
   std::vector<Process> processes() const;
   void signal_all(int number) const;
+  // Those that supervise() has left running. If the command is among them, it has no status.
+  const std::vector<Process>& not_stopped() const { return not_stopped_; }
 
   // Of the command, once it has ended: its exit status, 128 plus the number of the signal that
   // killed it, 127 if it was not found, or 126 if it could not be run.
@@ -68,8 +71,11 @@ class ProcessGroup {
   struct Shared;
 
   [[noreturn]] void watch(int lifeline) const;
-  [[noreturn]] void execute(char** command, char** variables) const;
-  void leave_our_group() const;
+  [[noreturn]] void execute(pid_t parent, char** command, char** variables) const;
+  pid_t fork_in_new_session(int newest_file) const;
+  [[noreturn]] void lead_session(pid_t command) const;
+  void reap();
+  std::vector<Process> beyond_reach() const;
   void signal(int number) const;
   void kill_all() const;
   void forward(int number) const;
@@ -77,7 +83,7 @@ class ProcessGroup {
   bool pass_terminal(pid_t from, pid_t to) const;
 
   const bool single_child_;
-  Shared* shared_;  // with the watchdog, and with the command until its exec
+  Shared* shared_;  // with the watchdog, the session's leader, and the command until its exec
   pid_t watchdog_ = 0;
   int lifeline_ = -1;  // the watchdog reads end-of-file from it when this process dies
   pid_t group_ = 0;    // 0 before the start and after the end
@@ -87,6 +93,7 @@ class ProcessGroup {
   bool was_asked_to_end_ = false;
   bool was_stopped_ = false;
   std::optional<int> status_;
+  std::vector<Process> not_stopped_;
 };
 
 }  // namespace fence::cli

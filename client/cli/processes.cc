@@ -2,6 +2,8 @@
 
 #include <unistd.h>
 
+#include <cerrno>
+#include <csignal>
 #include <filesystem>
 #include <fstream>
 #include <map>
@@ -71,5 +73,7 @@ std::vector<Process> processes_in(pid_t session, pid_t ancestor) {
   }
   return found;
 }
+
+bool may_signal(pid_t target) { return kill(target, 0) == 0 || errno != EPERM; }
 
 }  // namespace fence::cli

@@ -20,6 +20,9 @@ struct Process {
 // only those that descend from that process and have left its process group.
 std::vector<Process> processes_in(pid_t session, pid_t ancestor);
 
+// False if kill() would be refused for this process or group, as it is for another user's.
+bool may_signal(pid_t target);
+
 }  // namespace fence::cli
 
 #endif

@@ -212,6 +212,11 @@ std::string listed(const std::vector<Process>& processes) {
   return names + (processes.size() > most ? " and more" : "");
 }
 
+std::vector<Process> within_reach(std::vector<Process> processes) {
+  std::erase_if(processes, [](const Process& one) { return !may_signal(one.id); });
+  return processes;
+}
+
 // Returns when the group is gone. What outlives the command may still be a part of its work, such
 // as a compressor behind a pipe, so it gets some time under the key.
 Outcome supervise(ProcessGroup* group, const Owner& owner, Duration lease,
@@ -237,7 +242,8 @@ Outcome supervise(ProcessGroup* group, const Owner& owner, Duration lease,
     if (!kill_at &&
         (loss || (term_at && (before >= *term_at || ProcessGroup::has_ending_signal())))) {
       // Whoever stops the command expects its processes to be terminated.
-      outcome.cut_short = loss || group->was_stopped() ? "" : listed(group->processes());
+      outcome.cut_short =
+          loss || group->was_stopped() ? "" : listed(within_reach(group->processes()));
       kill_at = before + grace;
       group->signal_all(SIGTERM);
     }
@@ -301,11 +307,19 @@ Exit run_as_owner(ProcessGroup* group, Owner* owner, Engine engine, const Argume
   group->set_deadline(kill_time(*owner, plan.session.lease));
   group->start(command, variables_of(*owner, arguments.url()));
   const auto [loss, cut_short] = supervise(group, *owner, plan.session.lease, file);
-  int status = group->status().value();
+  int status = group->status().value_or(0);
   if (!cut_short.empty()) {
     warn(arguments, "terminated what the command left running: " + cut_short +
                         "; hint: let the command wait for these processes or end them, or start "
                         "them with setsid if they do not need the key");
+  }
+  if (!group->not_stopped().empty()) {
+    warn(arguments,
+         "not permitted to stop these processes, which go on without the key: " +
+             listed(group->not_stopped()) +
+             "; hint: end them as their user, and start fence as a user who may kill them");
+  }
+  if (!cut_short.empty() || !group->not_stopped().empty()) {
     status = status == 0 ? static_cast<int>(Exit::failed) : status;
   }
   if (!loss && status == 0 && plan.is_scheduled()) {

@@ -132,9 +132,10 @@ def test_an_empty_variable_does_not_make_the_address_a_value(line):
 @pytest.mark.parametrize("option", ["--url ", "--url=", "-d", "-d "])
 def test_ps_does_not_show_the_address(tls, option):
     said = fence_run(f"run n k {option}{shlex.quote(tls.url())} --label -daily --"
-                     " sh -c 'cd /proc; for p in $(cat $PPID/task/$PPID/children) $PPID;"
-                     " do cat $p/cmdline; done'")
-    assert said.count("-daily") == 2 and tls.password not in said
+                     " sh -c 'cd /proc; run=$PPID; grep -q lease-session $run/comm &&"
+                     " read _ _ _ run _ < $run/stat; for p in $(cat $run/task/$run/children) $run;"
+                     " do cat $p/comm $p/cmdline; done'")
+    assert said.count("-daily") == 2 + said.count("lease-session\n") and tls.password not in said
 
 
 @pytest.mark.parametrize("url, cause", [

@@ -5,11 +5,12 @@ import os
 import shlex
 import signal
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 from client.command import (FENCE, LEASE, LOOP, SURVIVORS, Shell, await_waiters, fence_run, started,
-                            status_of, survivors)
+                            state_of, status_of, survivors)
 from places import ON_SQLITE
 from program import LONGEST, wait_until
 
@@ -100,6 +101,68 @@ def test_a_step_under_timeout_ends_with_the_key(run, database, end, nested):
     assert (status_of(successor), successor.said()) == (0, "successor 2\n")
     first.thaw()
     assert status_of(first) == {"term": 143, "kill": -9}.get(end, 3)
+
+
+@ON_SQLITE
+@pytest.mark.usefixtures("run")
+def test_without_a_terminal_the_command_can_make_its_group_and_follows_job_control(start):
+    def python(code):
+        return sys.executable, "-c", f"import os, subprocess, sys; {code}"
+
+    # As a shell with job control does, this gives `fence` a group that TSTP can stop.
+    shell = start(*python("sys.exit(subprocess.call(sys.argv[1:], process_group=0))"),
+                  "sh", "-c", 'echo $$ > runner; exec env --default-signal "$@"', "sh",
+                  FENCE, *"run n k --lease 1h --".split(),
+                  *python("os.setpgrp(); os.execvp('sh', sys.argv[1:])"), "sh", "-c", STEP,
+                  own_session=True)
+    started(shell)
+    runner, command = (int(Path(name).read_text()) for name in ("runner", "pids"))
+    os.kill(runner, signal.SIGTSTP)
+    wait_until(lambda: state_of(command) == state_of(runner) == "T")
+    os.kill(runner, signal.SIGCONT)
+    wait_until(lambda: state_of(command) != "T")
+    os.kill(runner, signal.SIGTERM)
+    assert status_of(shell) == 128 + signal.SIGTERM
+
+
+@ON_SQLITE
+@pytest.mark.usefixtures("run")
+def test_the_parent_of_the_command_stands_for_the_run(start):
+    def status(script):
+        return status_of(start(FENCE, *"run n k -- sh -c".split(), script, own_session=True))
+
+    assert status("kill $PPID; exec sleep 100") == 128 + signal.SIGTERM
+    assert status("kill -9 $PPID; exec sleep 100") == 128 + signal.SIGKILL
+    assert status("kill -STOP $PPID; exit 42") == 42
+    # It keeps none of the files of `fence`, and reaps the orphans.
+    assert status("(sleep 0 &); cd /proc/$PPID;"
+                  ' until [ "$(ls fd; cat task/*/children)" = "$$ " ]; do sleep 0.02; done') == 0
+
+
+@ON_SQLITE
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can start another user's process")
+@pytest.mark.parametrize("end, status", [("exit", 7), ("signal", 7), ("loss", 3), ("max_hold", 3)])
+@pytest.mark.usefixtures("run")
+def test_a_process_that_may_not_be_killed_is_named_and_not_awaited(start, database, end, status):
+    # It ends with its input, when the test closes that.
+    other = "setpriv --reuid=65534 sh -c 'echo started $$; exec cat'"
+    script = f"exec {other}" if end == "max_hold" else (
+        f"exec 3<&0; {other} <&3 & echo $$ > command; until [ -e go ]; do sleep 0.02; done")
+    # Without that capability, root may kill only its own processes, like any user.
+    job = started(start("setpriv", "--bounding-set=-kill", FENCE, *"run n k --tick 1".split(),
+                        "--lease", "9s" if end == "signal" else LEASE,
+                        *["--max-hold=3s"] * (end == "max_hold"), "--", "sh", "-c", script,
+                        takes_orders=True))
+    pid = job.said().split()[1]
+    if end == "loss":
+        database.rows("SELECT fence_depose('n', 'k')")
+    else:
+        Path("go").touch()
+    if end == "signal":
+        after_its_command(job).process.terminate()
+
+    assert (status_of(job), is_due(), state_of(pid) in "ZX") == (status, True, False)
+    assert f"go on without the key: cat ({pid})" in job.said() and "terminated" not in job.said()
 
 
 @ON_SQLITE

@@ -55,10 +55,15 @@ def wait_for_a_waiter(db):
     wait_until(lambda: db.execute("SELECT 1 FROM fence.fence_leases WHERE waiters = 1").fetchone())
 
 
+def descendants_of(pid):
+    for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split():
+        yield child
+        yield from descendants_of(child)
+
+
 def freeze_ruby_between_transactions(db, leader):
     """Inside a transaction it would be evicted, and never see a refusal. Returns its PID."""
-    run = leader.process.pid
-    ruby, = (pid for pid in Path(f"/proc/{run}/task/{run}/children").read_text().split()
+    ruby, = (pid for pid in descendants_of(leader.process.pid)
              if Path(f"/proc/{pid}/comm").read_text().startswith("ruby"))
 
     def attempt():
