@@ -150,6 +150,7 @@ class Campaign {
   async #attempt() {
     const session = this.#session, { epoch, writer } = this.#goal, place = this.#place;
     await session.pool.open(session.outage.proven, session.alone);
+    await session.releases.awaitEarlier(this.#lease);
     if (epoch !== undefined) return this.#claim(epoch, writer ?? randomUUID());
     const uncommitted = await this.#awaitCommit();
     if (uncommitted || this.#joins) return uncommitted;

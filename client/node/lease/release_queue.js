@@ -1,6 +1,6 @@
 'use strict';
 // Releases a key or resigns from its line, and repeats that in the background if it fails.
-const { setTimeout: sleep } = require('node:timers/promises');
+const { setImmediate: nextTurn, setTimeout: sleep } = require('node:timers/promises');
 const { now } = require('../clock');
 const { SQL } = require('../connection/statements');
 const { codeOf, isBusy, mayBeTransient } = require('../connection/transient_errors');
@@ -51,6 +51,8 @@ class ReleaseQueue {
   #session;
   /** Leases that could not be given up yet. @type {Lease[]} */
   #pending = [];
+  /** For each key, the end of the attempts that are under way. @type {Map<string, unknown>} */
+  #sending = new Map();
   /** The signals of a closing or leaving in which a release has failed. */
   #unreachable = new WeakSet();
   /** The leases whose failed release has been logged. */
@@ -61,6 +63,28 @@ class ReleaseQueue {
 
   /** Gives a lease up, now or else in the background. Never throws. @param {Lease} lease */
   async giveUp(lease) {
+    const name = `${lease}`, attempt = this.#attempt(lease);
+    const all = Promise.all([this.#sending.get(name), attempt]).then(() => {
+      if (this.#sending.get(name) === all) this.#sending.delete(name);
+    });
+    this.#sending.set(name, all);
+    await attempt;
+  }
+
+  /**
+   * Waits for the key's releases that nobody has awaited. A poll on another connection would
+   * overtake them.
+   * @param {Lease} lease
+   */
+  async awaitEarlier(lease) {
+    const name = `${lease}`;
+    // An owner's release takes several promises to get here.
+    if (this.#session.waiters.held.has(name)) await nextTurn();
+    await this.#sending.get(name);
+  }
+
+  /** @param {Lease} lease */
+  async #attempt(lease) {
     const { closing, pool, renewal } = this.#session;
     // With many keys, `close` and `leave` must not wait for a dead server once for each.
     const ending = lease.group?.leaving ?? closing, failed = this.#unreachable;

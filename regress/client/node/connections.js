@@ -62,6 +62,17 @@ test("a release does not overtake its key's append on another connection", async
   assert.deepEqual(await stored(key), ['1']);
 });
 
+test('a campaign does not overtake a release that nobody has awaited', async (t) => {
+  const { connect, order } = await proxy(t), key = newKey();
+  const mine = session(t, { lease }, connect), owner = await mine.acquire('app', key);
+  await order('hold fence_release');
+  const released = owner.release(), again = mine.acquire('app', key, { wait: 0 });
+  await until(async () => await order('unspent') === '0');
+  await mine.acquire('app', newKey(), () => {});  // so the earlier call has had a connection too
+  await order('free');
+  assert.equal((await Promise.all([released, again]))[1].epoch, 2n);
+});
+
 test('a single owner whose poll outlasts its wait keeps only that connection', async (t) => {
   const { order, port } = await proxy(t), pool = new Pool({ port });
   const borrowed = () => pool.totalCount - pool.idleCount;
