@@ -22,7 +22,7 @@ class Further {
   #waiting = new Map();
   /** How many are being opened in the background, and from when that is allowed. */
   #growing = 0; #growsAt = 0;
-  /** Until then, a connection is closed after its use. */
+  /** Until then, they give way: none is added, and each is closed after its use. */
   #keepsAt = 0;
   /** Calls open no further connection while so many are in use. With 0, they use none. */
   mostForCalls;
@@ -82,16 +82,26 @@ class Further {
     return true;
   }
 
-  #pauseGrowth() {
-    this.#growsAt = Math.max(this.#growsAt, now() + GROWTH_PAUSE);
+  /** A transaction has logged in, so an earlier failure may have been an outage. */
+  noteLogin() {
+    if (this.#growsAt < Infinity) this.#growsAt = 0;
+    this.#serve();
+  }
+
+  #pauseGrowth() { this.#growsAt = Math.max(this.#growsAt, this.#pause()); }
+
+  /** Returns the end of a pause that begins now, and serves the line then. */
+  #pause() {
     // A timer can fire a millisecond early.
     setTimeout(() => this.#serve(), GROWTH_PAUSE + 2).unref();
+    return now() + GROWTH_PAUSE;
   }
 
   #serve() {
+    const pauses = now() < Math.max(this.#growsAt, this.#keepsAt);
     // Without its synchronous standby, the server keeps the backend of each call that has hung.
-    const mayGrow = now() >= this.#growsAt && !this.#hasBroken();
-    const isRefused = now() < this.#growsAt && this.#hasOpen;
+    const mayGrow = !pauses && !this.#hasBroken();
+    const isRefused = pauses && this.#hasOpen;
     let calls = 0;
     for (const [admit, use] of this.#waiting) {
       if (this.full) return;
@@ -150,9 +160,14 @@ class Further {
 
   /** Gives way to the renewals, whose login may have been refused because the server is full. */
   giveWay() {
-    this.#keepsAt = now() + GROWTH_PAUSE;
-    this.#pauseGrowth();
+    this.#keepsAt = this.#pause();
     this.closeIdle();
+  }
+
+  /** The renewals have their connection. */
+  stopGivingWay() {
+    this.#keepsAt = 0;
+    this.#serve();
   }
 
   closeIdle() { for (const connection of this.#idle) connection.close(); }

@@ -69,6 +69,7 @@ class Pool {
         this.#sharing = pooled;
         if (!pooled) throw error;
       });
+    this.further.stopGivingWay();
   }
 
   /**

@@ -97,6 +97,7 @@ class Renewal {
     const wasOpen = Boolean(connection.db);
     try {
       await connection.prepare(this.#limits);
+      pool.further.stopGivingWay();
       for (let at = 0; at < due.length; at += RENEWAL_BATCH) {
         const batch = due.slice(at, at + RENEWAL_BATCH);
         const singly = alone ? batch : await this.#renewMany(batch, connection);

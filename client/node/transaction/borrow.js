@@ -49,8 +49,9 @@ const isRefused = (connection, { signal }) => unlessAborted(connection.open(), s
 async function withinLimit(lease) {
   const { pool: { further }, connectionWaits: waits } = lease.session;
   const connection = await waitIn(further, lease, waits);
-  if (!connection.db && await isRefused(connection, lease) && further.takeBackRefused(connection)) {
-    return withinLimit(lease);
+  if (!connection.db) {
+    if (!await isRefused(connection, lease)) further.noteLogin();
+    else if (further.takeBackRefused(connection)) return withinLimit(lease);
   }
   waits.holders.add(lease);
   return [connection, () => {

@@ -69,6 +69,9 @@ class Channel::Turn {
     try {
       if (!connection) {
         channel_->pool_->reserve(terms);
+        const std::lock_guard lock(channel_->mutex_);
+        channel_->refused_until_ = {};  // An earlier failure may have been an outage.
+        channel_->serve();
       }
       return true;
     } catch (const ConnectFailure&) {

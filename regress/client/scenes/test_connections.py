@@ -5,7 +5,7 @@ import time
 import pytest
 from client.scenes import cast
 from client.scenes.fleet_stage import NEVER, held_by
-from client.scenes.proxy_stage import LOGIN, SECONDS, deadlines_since, held, logins
+from client.scenes.proxy_stage import LOGIN, QUIET, SECONDS, deadlines_since, held, logins
 from client.scenes.scene_stage import holds_for, plays
 from program import wait_until
 
@@ -220,6 +220,33 @@ def test_it_fails_if_there_is_none_to_wait_for(stage, behind_proxy):
     writes = [a.send(f"write k{n} x") for n in range(3)]
 
     assert [write.answer() for write in writes] == ["connection_lost"] * 3 and not stage.notes()
+
+
+@pytest.mark.parametrize("first_to_fail", ["renewal", "transaction"])
+@plays("postgresql", without=cast.GO)
+def test_transactions_overlap_again_after_an_outage(behind_proxy, first_to_fail):
+    def overlap_before_a_pause_could_end():
+        before = proxy("refused")
+        writes = [a.send("write k0 x pause").paused()] if first_to_fail == "transaction" else []
+        proxy("refuse 57P03 the database system is starting up")
+        if writes:
+            writes.append(a.send("write k1 x"))
+        else:
+            proxy("cut")
+        wait_until(lambda: proxy("refused") > before)
+        began = time.monotonic()
+        if writes:
+            proxy("cut")
+            assert "ok" not in [writes[0].go(), writes[1].answer()]
+        proxy("admit")
+        return burst(a, 3) - began < SECONDS["growth_pause"] - 1
+
+    for _ in range(5):  # A busy machine may be too slow to show it at once.
+        a, proxy = behind_proxy(keys=3, lease=12000 if first_to_fail == "renewal" else QUIET)
+        if overlap_before_a_pause_could_end():
+            return
+        assert [a.ask(f"release k{n}") for n in range(3)] == ["ok"] * 3
+    pytest.fail("the transactions have waited for the end of growth_pause each time")
 
 
 @WITH_A_POOL

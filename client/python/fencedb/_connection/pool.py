@@ -107,13 +107,22 @@ class Pool:
             self.outage.host = connection.host
 
     async def open_for_renewals(self, connection: Connection, limit: float) -> None:
-        """After a failure, the further connections give way, because the server may be full."""
+        """From a failure until the next login, the further connections give way. The server may be
+        full, and a pooler need not say so."""
         try:
             await self.dialer.open_for_renewals(connection, limit)
         except ConnectionLost:
-            self.grow_at = self.keep_at = now() + GROWTH_PAUSE
+            self.keep_at = now() + GROWTH_PAUSE
             await self.close_idle(self.slots.shared)
             raise
+        self.stop_giving_way()
+
+    def stop_giving_way(self) -> None:
+        self.keep_at = -math.inf
+        self.slots.wake_next()
+
+    def is_refused(self) -> bool:
+        return now() < max(self.grow_at, self.keep_at)
 
     async def take(
             self, limit: float = 0, give_up: GiveUp = never, lend: bool = False,
@@ -128,7 +137,7 @@ class Pool:
         request = Request(self.slots.caller(), self.single or not (lend or spare), spare)
         try:
             await self.settle_interrupted(limit)
-            self.slots.join(request, is_refused=now() < self.grow_at)
+            self.slots.join(request, self.is_refused())
             if not (connection := self.slots.serve(request)):
                 with waiting():
                     connection = await self.wait_in_line(request, limit, give_up)
@@ -136,6 +145,7 @@ class Pool:
             self.slots.leave_line(request)
             self.told &= bool(self.slots.line)
             await self.ping_if_stale(connection)
+            logs_in = lend and not connection.db
             try:
                 await self.prepare(connection, limit, give_up, asked_at)
             except ConnectionLost:
@@ -144,6 +154,8 @@ class Pool:
                 self.grow_at = now() + GROWTH_PAUSE
                 self.slots.free_all_of(request)
                 return await self.take(limit, give_up, lend, spare, waiting)
+            if logs_in:  # so an earlier failure may have been an outage
+                self.grow_at = -math.inf
             connection.lent = lend
             if lend and connection is self.main:  # calls no longer wait for it
                 self.slots.wake_next()
@@ -181,10 +193,10 @@ class Pool:
                 raise ConnectionLost("no connection was free while the key was owned")
             elif now() >= began + LONG_WAIT and not self.told:
                 self.told = True
-                warn("a transaction has been waiting for a connection for %s s, because all that"
-                     " the session could open %s are in use; shorten its transactions, or allow"
-                     " more", LONG_WAIT, f"under max_connections={self.slots.most_shared + 2}"
-                     if self.slots.limited else "until a login failed")
+                warn("a transaction has been waiting for a connection for %s s, because all are in"
+                     " use and %s; shorten the session's transactions, or allow more connections",
+                     LONG_WAIT, f"max_connections is {self.slots.most_shared + 2}"
+                     if self.slots.limited else "a further login has failed")
             if request in self.slots.line[:1] and self.may_grow():
                 self.growing = Detached(self.grow)
                 await self.growing.start(self.runtime)
@@ -201,7 +213,7 @@ class Pool:
         for_calls = now() >= self.grow_for_calls_at
         unserved = sum(not one.connection and (for_calls or not one.takes_main)
                        for one in self.slots.line[:])
-        return now() >= self.grow_at and not self.closed and unserved > self.slots.count_idle()
+        return not (self.is_refused() or self.closed) and unserved > self.slots.count_idle()
 
     async def grow(self) -> None:
         """Opens further connections while there is a line. Nobody depends on any of them."""

@@ -120,6 +120,7 @@ class Renewal:
                            if not one.error), default=math.inf)
         if self.due_at == math.inf:
             self.failing = False
+            self.pool.stop_giving_way()
             self.pool.outage.forget(self)
 
     async def try_renewing(self, connection: Connection, due: list[Lease]) -> None:
