@@ -105,6 +105,11 @@ void add_inherited(std::vector<std::string>* variables) {
   }
 }
 
+bool await_end_of_file(int file) {
+  char unused = 0;
+  return read(file, &unused, 1) == 0;
+}
+
 // Otherwise a connection or a lock would outlast its use in the parent. Each new descriptor is the
 // lowest free one, and the parent has only a few of its own.
 void close_files(int newest) {
@@ -244,6 +249,7 @@ void ProcessGroup::start(std::vector<std::string> command, std::vector<std::stri
     shared_->session = getsid(0);
     shared_->group = getpid();
     close(placed[1]);
+    await_end_of_file(placed[0]);  // Otherwise it could stop a leader that still has the pipe.
     for (const int number : forwarded) {
       handle_unless_ignored(number, SIG_DFL);
     }
@@ -251,8 +257,7 @@ void ProcessGroup::start(std::vector<std::string> command, std::vector<std::stri
     execute(parent, words.data(), environment.data());
   }
   close(placed[1]);
-  char unused = 0;
-  check_call(read(placed[0], &unused, 1) == 0, "read");
+  check_call(await_end_of_file(placed[0]), "read");
   close(placed[0]);
   group_ = shared_->group;
   errno = shared_->start_error;

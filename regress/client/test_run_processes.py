@@ -147,7 +147,7 @@ def test_a_process_that_may_not_be_killed_is_named_and_not_awaited(start, databa
     # It ends with its input, when the test closes that.
     other = "setpriv --reuid=65534 sh -c 'echo started $$; exec cat'"
     script = f"exec {other}" if end == "max_hold" else (
-        f"exec 3<&0; {other} <&3 & echo $$ > command; until [ -e go ]; do sleep 0.02; done")
+        f"echo $$ > command; exec 3<&0; {other} <&3 & until [ -e go ]; do sleep 0.02; done")
     # Without that capability, root may kill only its own processes, like any user.
     job = started(start("setpriv", "--bounding-set=-kill", FENCE, *"run n k --tick 1".split(),
                         "--lease", "9s" if end == "signal" else LEASE,
