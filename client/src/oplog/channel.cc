@@ -83,6 +83,7 @@ class Channel::Turn {
       vacate();
       channel_->line_.push_front(this);
       if (!channel_->has_users()) {
+        channel_->refused_until_ = {};  // No connection is left to wait for.
         throw;
       }
       channel_->refused_until_ = now() + growth_pause;
@@ -107,6 +108,10 @@ class Channel::Turn {
     // Each call that hangs may leave a backend behind, as it does without a synchronous standby.
     if (has_connected_ && !connection) {
       channel_->pause_growth(growth_pause_after_break(channel_->lease_));
+    }
+    // After an outage, the next transaction may find a new idle connection, and so not log in.
+    if (has_come_ && !connection) {
+      channel_->refused_until_ = {};
     }
     run_reported([this] { channel_->pool_->idle.add(std::move(connection)); }, nullptr);
     has_come_ ? vacate() : void(channel_->line_.remove(this));
