@@ -223,7 +223,7 @@ def test_it_fails_if_there_is_none_to_wait_for(stage, behind_proxy):
 
 
 @pytest.mark.parametrize("first_to_fail", ["renewal", "transaction"])
-@plays("postgresql", without=cast.GO)
+@plays("postgresql", without=cast.GO, long=True)
 def test_transactions_overlap_again_after_an_outage(behind_proxy, first_to_fail):
     def overlap_before_a_pause_could_end():
         before = proxy("refused")
