@@ -1,8 +1,10 @@
 """A key of its own for each test, with the calls that the tests make of it, and what
 pg_locks says: no test of these measures whether somebody waited."""
+import contextlib
 import itertools
 import os
 import signal
+import socket
 import threading
 import time
 
@@ -48,6 +50,19 @@ def crash(server):
     victim.close()
 
 
+def close_beside_thread(connection):
+    """libpq would free the buffers that a Background is reading into, so that call ends first."""
+    if not connection.lock.acquire(blocking=False):
+        with contextlib.suppress(OSError, psycopg.Error), \
+                socket.socket(fileno=os.dup(connection.fileno())) as channel:
+            channel.shutdown(socket.SHUT_RDWR)
+        assert connection.lock.acquire(timeout=60), "a call still uses the connection"
+    try:
+        connection.close()
+    finally:
+        connection.lock.release()
+
+
 class Background:
     """A statement in a thread of its own."""
 
@@ -87,7 +102,7 @@ class Scene:
 
     def close(self):
         for connection in self.connections:
-            connection.close()
+            close_beside_thread(connection)
 
     # ---- for a database of its own -------------------------------------------------
 
