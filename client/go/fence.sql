@@ -1852,9 +1852,9 @@ BEGIN
   END IF;
   -- bare_sql keeps only the first word of a quoted name.
   called := ARRAY(SELECT unnest(ARRAY[m[1], lower(m[1])])
-    FROM regexp_matches(words, E'((?:[\\w$]|[^[:ascii:]])+)\\s*[(]', 'g') AS m
+    FROM regexp_matches(words, E'(([\\w$]|[^\\x01-\\x7f])+)\\s*[(]', 'g') AS m
     UNION ALL SELECT replace(m[1], '""', '"')
-    FROM regexp_matches(query COLLATE "C", E'"((?:[^"]|"")+)"\\s*[(]', 'g') AS m);
+    FROM regexp_matches(query COLLATE "C", E'"(([^"]|"")+)"\\s*[(]', 'g') AS m);
   RETURN called && takers AND NOT EXISTS (
     SELECT FROM pg_proc AS p WHERE p.proname = ANY (called) AND p.proname <> ALL (takers)
       AND (p.provolatile = 'v' OR p.oid >= 16384 AND p.pronamespace <> 'fence'::regnamespace));
