@@ -32,6 +32,8 @@ packages:  ## build all packages and a static fence in build/packages
 	@$(MAKE) --no-print-directory -j1 package-pgxn package-debs
 	@ls $(PACKAGES)
 
+# Another compiler on PATH would link a C++ library that no Debian package provides.
+package-debs: export PATH := /usr/sbin:/usr/bin:/sbin:/bin
 package-debs: export PG_SUPPORTED_VERSIONS = $(DEB_MAJORS)
 package-debs:
 	rm -rf $(STAGE)/debian
