@@ -27,7 +27,8 @@ def only(engine, awaits=False):
 def in_loop(test):
     @functools.wraps(test)
     def run(**fixtures):
-        asyncio.run(asyncio.wait_for(test(**fixtures), LONGEST))
+        # This bounds a whole test, which may have several waits or a thousand statements.
+        asyncio.run(asyncio.wait_for(test(**fixtures), 4 * LONGEST))
     return run
 
 
