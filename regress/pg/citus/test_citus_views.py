@@ -32,6 +32,9 @@ QUERIES = [
     "SELECT * FROM fence.oplog_keys('n', 'it''')", "SELECT * FROM fence.oplog_keys('n', max => 0)",
     "SELECT key, r.* FROM fence.oplog_keys('n'), fence.oplog_read('n', key, 2, 3, 1) AS r"]
 
+# Without the WHERE clause, Citus would forward the whole query to the key's node.
+IN_PAGES = "SELECT array_agg(idx) FROM fence.oplog_read('n', %s) WHERE idx >= 0"
+
 
 def fill(scene: Scene) -> None:
     for namespace, key in ((namespace, key) for namespace in ("n", "other") for key in KEYS):
@@ -88,8 +91,7 @@ def test_reads_without_max_return_every_page(cluster: Cluster, count: int) -> No
     cluster.claim(1)
     cluster.ask("SELECT fence.fenced_append_many('n', %s, 1, %s, %s, %s)", cluster.key, owner(1),
                 list(range(count)), [b"p"] * count)
-    assert cluster.ask("SELECT array_agg(idx) FROM fence.oplog_read('n', %s)",
-                       cluster.key) == list(range(count))
+    assert cluster.ask(IN_PAGES, cluster.key) == list(range(count))
     keys = [f"{i:04}" for i in range(count)]
     for key in keys:
         cluster.ask("SELECT fence.oplog_metadata_upsert('many', %s, 1, %s)", key, owner(1))
@@ -109,8 +111,7 @@ def test_a_trim_between_two_pages_leaves_no_gap(cluster: Cluster, overtakes: boo
         trimmer.execute(f"SET LOCAL citus.enable_manual_changes_to_shards = on; LOCK {entries}")
         cluster.ask("SELECT fence.fenced_drop_prefix('n', %s, 1, %s, %s)", cluster.key, owner(1),
                     1500 if overtakes else 500, by=trimmer)
-        read = Background(cluster.ask, "SELECT array_agg(idx) FROM fence.oplog_read('n', %s)",
-                          cluster.key)
+        read = Background(cluster.ask, IN_PAGES, cluster.key)
         wait_until(lambda: cluster.ask("SELECT count(*) FROM pg_locks WHERE NOT granted",
                                        by=watcher))
     assert read.get() == ("40001" if overtakes else list(range(2500)))
