@@ -69,10 +69,11 @@ void remove_earlier_lives() {
   if (folder == nullptr) {
     return;
   }
+  const int descriptor = dirfd(folder);
   for (const dirent* entry = readdir(folder); entry != nullptr; entry = readdir(folder)) {
-    if (strncmp(entry->d_name, prefix, sizeof prefix - 1) == 0 &&
+    if (descriptor >= 0 && strncmp(entry->d_name, prefix, sizeof prefix - 1) == 0 &&
         strncmp(entry->d_name, current, strlen(current)) != 0) {
-      static_cast<void>(unlinkat(dirfd(folder), entry->d_name, 0));
+      static_cast<void>(unlinkat(descriptor, entry->d_name, 0));
     }
   }
   closedir(folder);
@@ -172,10 +173,13 @@ EvidenceFile* attach(bool make) {
   const Path path = path_of_file();
   const char* what = nullptr;
   mapped = open_file(path.text, &what);
-  if (mapped == nullptr && errno == ENOENT && make && create(path.text)) {
+  if (mapped == nullptr && errno == ENOENT) {
+    if (!make || !create(path.text)) {
+      return nullptr;
+    }
     mapped = open_file(path.text, &what);
   }
-  if (mapped == nullptr && !given_up && (errno != ENOENT || make)) {
+  if (mapped == nullptr) {
     give_up(what, path.text);
   }
   return mapped;

@@ -198,10 +198,11 @@ void forget(Watched* one) {
 }
 
 void forget_ended_owners() {
-  for (int i = owner_count - 1; i >= 0; --i) {
-    if (owners[i].process == nullptr) {
-      forget(&owners[i]);
-      owners[i] = owners[--owner_count];
+  for (int left = owner_count; left > 0; --left) {
+    Watched* one = &owners[left - 1];
+    if (one->process == nullptr) {
+      forget(one);
+      *one = owners[--owner_count];
     }
   }
 }

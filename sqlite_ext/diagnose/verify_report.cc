@@ -150,7 +150,7 @@ bool VerifyReport::take(Finding* finding) noexcept {
   while (taken_ < problem_count && !found_[taken_]) {
     ++taken_;
   }
-  if (taken_ == problem_count) {
+  if (taken_ >= problem_count) {
     return false;
   }
   const ProblemRule& rule = rules[taken_];
