@@ -1,10 +1,8 @@
 """The coordinator shows the keys of all nodes, as one server with the same keys does."""
-from pathlib import Path
 from typing import Any
 
 import psycopg
 import pytest
-from mutants import NEED_CITUS, assert_noticed
 from pg.citus.cluster import Cluster
 from pg.locks import outcome
 from pgserver import PORT, Server
@@ -115,13 +113,6 @@ def test_a_trim_between_two_pages_leaves_no_gap(cluster: Cluster, overtakes: boo
         wait_until(lambda: cluster.ask("SELECT count(*) FROM pg_locks WHERE NOT granted",
                                        by=watcher))
     assert read.get() == ("40001" if overtakes else list(range(2500)))
-
-
-@pytest.mark.long
-@pytest.mark.usefixtures("servers")
-@pytest.mark.parametrize("engine, layer", NEED_CITUS)
-def test_missing_layer_is_noticed(engine: str, layer: str, tmp_path: Path) -> None:
-    assert_noticed(engine, layer, tmp_path)
 
 
 def test_node_that_is_down_fails_only_the_reads_that_need_it(cluster: Cluster) -> None:

@@ -2,20 +2,40 @@
 
 Otherwise nobody would notice either when a change breaks that layer. witnesses.txt names the tests.
 """
+import os
 import re
+import sys
+from pathlib import Path
 
 import edition_layers
 import gate
 import pytest
 import sources
 import variant
-from commands import make_variable
-from mutants import NEED_CITUS, WITNESSES, assert_noticed, run_without
+from commands import make_variable, run
 from pgserver import TOP
 
 TREES = {"sqlite": ("core/", "sqlite_ext/", "sql/sqlite/"),
          "postgresql": ("core/", "pg_ext/", "sql/pg/")}
 ENGINES = (*TREES, "sql")
+
+
+def read_witnesses():
+    """{(engine, layer): the id of a pytest test or file}"""
+    witnesses = {}
+    for line in Path(__file__).with_name("witnesses.txt").read_text().splitlines():
+        if line and not line.startswith("#"):
+            engine, layer, test = line.split(maxsplit=2)
+            if short := re.fullmatch(r"conformance (\w+)", test):
+                test = (f"conformance/test_conformance.py::test_output_is_as_expected"
+                        f"[{engine}-{short[1]}]")
+            elif short := re.fullmatch(r"installcheck ([\w/]+)", test):
+                test = f"pg/test_installcheck.py::test_output_is_as_expected[{short[1]}]"
+            witnesses[engine, layer] = f"regress/{test}"
+    return witnesses
+
+
+WITNESSES = read_witnesses()
 
 
 def layers_of(engine):
@@ -24,6 +44,17 @@ def layers_of(engine):
     text = "".join((TOP / path).read_text() for path in sources.files(".cc", ".h", ".sql")
                    if path.startswith(TREES[engine]))
     return set(re.findall(r"(?:Layer::|-- layer: )(\w+)", text))
+
+
+def run_without(engine, layer, tests, folder):
+    """pytest's exit status and output for the tests, against the build that lacks the layer."""
+    if engine == "sqlite":
+        build = {"FENCE_EXTENSION": variant.build_unchecked(layer)}
+    else:
+        make = variant.sql_build if engine == "sql" else variant.pg_build
+        build = {"BUILD": str(make(layer).relative_to(TOP))}
+    return run(sys.executable, "-m", "pytest", "-c", "regress/pytest.ini", "-x", "--timeout=120",
+               "--tb=short", f"--basetemp={folder}", *tests, env={**os.environ, **build})
 
 
 @pytest.mark.quick
@@ -61,6 +92,10 @@ def test_the_witness_of_another_layer_notices_nothing(engine, tmp_path):
 
 
 @pytest.mark.long("mutants")
-@pytest.mark.parametrize("engine, layer", [one for one in WITNESSES if one not in NEED_CITUS])
+@pytest.mark.parametrize("engine, layer", WITNESSES)
 def test_missing_layer_is_noticed(engine, layer, tmp_path):
-    assert_noticed(engine, layer, tmp_path)
+    status, output = run_without(engine, layer, [WITNESSES[engine, layer]], tmp_path)
+    # Not an error in a fixture: a server that does not start would notice every mutant.
+    assert status == 1 and "\nFAILED " in output, output
+    # Nor may it be a failure to copy a template or a cluster.
+    assert not re.search(r"in (new_database|renew_database|enter_with_fence)\b", output), output
