@@ -36,8 +36,12 @@ LICENSES = LICENSE $(STATIC)/postgresql/COPYRIGHT \
   $(patsubst %,/usr/share/doc/%/copyright,libjansson-dev libssl-dev libc6-dev libstdc++6) \
   $(addprefix /usr/share/common-licenses/,Apache-2.0 LGPL-2.1 GPL-3)
 
-package-command: $(STATIC)/fence
-	install -D $< $(STATIC_COMMAND)
+# Debian's compiler builds it, in a folder of its own. A C++ library that was built for an older
+# glibc refers weakly to the functions of threads, and a static program would then crash.
+package-command: $(AMALGAMATION)/sqlite3.c
+	+PATH=$(DEBIANS_PATH) $(MAKE) --no-print-directory BUILD=$(STATIC) STATIC=$(STATIC) \
+	  AMALGAMATION=$(AMALGAMATION) $(STATIC)/fence
+	install -D $(STATIC)/fence $(STATIC_COMMAND)
 	tail -n +1 $(LICENSES) > $(STATIC_COMMAND).licenses
 	PYTHON=$(PYTHON) packaging/command-packages $(STATIC_COMMAND) $(VERSION) $(ADDRESS)
 

@@ -3,6 +3,7 @@
 
 PACKAGES := $(abspath $(BUILD))/packages
 STAGE := $(abspath $(BUILD))/packaging
+DEBIANS_PATH := /usr/sbin:/usr/bin:/sbin:/bin
 
 include packaging/address.mk
 include packaging/platforms.mk
@@ -33,7 +34,7 @@ packages:  ## build all packages and a static fence in build/packages
 	@ls $(PACKAGES)
 
 # Another compiler on PATH would link a C++ library that no Debian package provides.
-package-debs: export PATH := /usr/sbin:/usr/bin:/sbin:/bin
+package-debs: export PATH := $(DEBIANS_PATH)
 package-debs: export PG_SUPPORTED_VERSIONS = $(DEB_MAJORS)
 package-debs:
 	rm -rf $(STAGE)/debian

@@ -3,6 +3,7 @@ import os
 import platform
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -42,9 +43,11 @@ class Pip:
 
     def __init__(self, folder, inside=()):
         python = folder / "venv/bin/python"
-        # A bare root has the same Python, but no way to PyPI.
-        run("python3", "-m", "venv", "venv", cwd=folder)
-        run(python, "-m", "pip", "install", "psycopg[binary]", cwd=folder)
+        # A bare root has a Python of the same version at another path, and no way to PyPI.
+        run(*inside, "python3", "-m", "venv", "venv", cwd=folder)
+        [libraries] = folder.glob("venv/lib/*/site-packages")
+        run(sys.executable, "-m", "pip", "install", "--target", libraries, "psycopg[binary]",
+            cwd=folder)
         self.install = [*inside, python, "-m", "pip", "install", "--no-cache-dir"]
         self.run = [*inside, python]
         self.programs = python.parent
