@@ -47,7 +47,7 @@ def built(trial):
     static, library = "build/static/fence", "build/platforms/linux-x64/sqlite/fence.so"
     for path in static, library:
         run("install", "-D", shutil.which("true"), path, cwd=trial)
-    run("make", f"--assume-old={static}", "--assume-old=library-linux-x64", "PLATFORMS=linux-x64",
+    run("make", "MAKE=true", "--assume-old=build/sqlite-source/sqlite3.c", "PLATFORMS=linux-x64",
         "LICENSES=LICENSE", f"PYTHON={sys.executable}", "package-clients", "package-command",
         "package-pgxn", cwd=trial)
     return trial / "build/packages"
