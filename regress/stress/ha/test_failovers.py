@@ -9,6 +9,7 @@ import pooler
 import pytest
 import variant
 from history import LOST, SUPERSEDED
+from stress.ha import failovers
 from stress.soak import is_unexpected
 
 # PostgreSQL logs this as XX000 when a node that is ahead of the new primary asks it for WAL.
@@ -22,13 +23,11 @@ pytestmark = [pytest.mark.long("ha"), pytest.mark.expects_in_log(*DIVERGED), pyt
 FAILOVERS = int(os.environ.get("FAILOVERS", 12))  # each scene at each durability
 
 
-@pytest.fixture(name="failovers")
-def import_failovers():
-    """Not at the top of the file: it needs psutil, which comes with Patroni."""
-    from stress.ha import failovers
+@pytest.fixture(autouse=True)
+def clean_up_on_signals():
     before = {number: signal.signal(number, signal.default_int_handler)
               for number in (signal.SIGTERM, signal.SIGHUP)}
-    yield failovers
+    yield
     for number, handler in before.items():
         signal.signal(number, handler)
 
@@ -48,7 +47,7 @@ def running(world):
 
 
 @pytest.mark.expects_in_log("canceling (the )?wait for synchronous replication")
-def test_ownership_survives_and_writers_go_on(failovers):
+def test_ownership_survives_and_writers_go_on():
     plays = itertools.cycle(itertools.product(["local", "on", "off"], failovers.SCENES))
     with running(failovers.Patroni(variant.built(""))) as world:
         for number, (durability, scene) in enumerate(itertools.islice(plays, FAILOVERS), 1):
@@ -66,7 +65,7 @@ def test_ownership_survives_and_writers_go_on(failovers):
 
 
 @pytest.mark.expects_in_log("canceling (the )?wait for synchronous replication")
-def test_without_the_check_of_the_policy_scenes_fail(failovers):
+def test_without_the_check_of_the_policy_scenes_fail():
     with running(failovers.Patroni(variant.pg_build("quorum"))) as world:
         world.start_with("local")
         for scene, kind in (failovers.cut_off_and_kill, LOST), (failovers.freeze, SUPERSEDED):
