@@ -1,6 +1,7 @@
 """Fixtures and plugins for every suite."""
 import gc
 import os
+import signal
 import sys
 
 import pytest
@@ -19,6 +20,11 @@ os.environ["PATH"] = f"{sys.prefix}/bin:{os.environ['PATH']}"
 # A make that a test starts must not join the one that started the tests.
 for name in ("MAKEFLAGS", "MFLAGS", "MAKEOVERRIDES", "MAKELEVEL"):
     os.environ.pop(name, None)
+# Under nohup or in a background job, the programs that tests start would ignore these signals too.
+# They do not inherit a handler.
+for number in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT):
+    if signal.getsignal(number) == signal.SIG_IGN:
+        signal.signal(number, lambda *_: None)
 
 
 def pytest_collection_finish():

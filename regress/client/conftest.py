@@ -17,8 +17,7 @@ def hide_the_developers_database(monkeypatch):
 def run_in_background(url, start, tmp_path, monkeypatch):
     monkeypatch.setenv("FENCE_URL", url)
     monkeypatch.chdir(tmp_path)
-    return lambda script, *flags: start("env", "--default-signal=HUP",  # which nohup would hide
-                                        FENCE, "run", "n", "k", *flags, "--", "sh", "-c", script)
+    return lambda script, *flags: start(FENCE, "run", "n", "k", *flags, "--", "sh", "-c", script)
 
 
 @pytest.fixture(name="proxied")

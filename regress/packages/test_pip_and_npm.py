@@ -72,10 +72,8 @@ def git_url(repository, folder):
 
 
 def on_a_terminal(*command):
-    """Neither pip nor npm passes the output of a build on. A run in a shell's background inherits
-    an ignored SIGINT, with which Ctrl-C would not reach pip."""
-    return ("env", "--default-signal=INT", "script", "-qefc", shlex.join(map(str, command)),
-            "/dev/null")
+    """Neither pip nor npm passes the output of a build on."""
+    return "script", "-qefc", shlex.join(map(str, command)), "/dev/null"
 
 
 def path_without(folder, *programs):

@@ -9,7 +9,6 @@ from client.python.either import PACKAGE, connector, fencedb, inside
 PRELUDE = """
 import asyncio, os, signal, sqlite3, sys, time, warnings, fencedb, psycopg
 warnings.filterwarnings("ignore", ".* use of fork")  # since Python 3.12, with any thread
-signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job inherits SIG_IGN
 def connect():
     return (sqlite3 if sys.argv[1] == "sqlite" else psycopg).connect(sys.argv[2])
 def connect_async():

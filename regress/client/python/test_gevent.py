@@ -12,7 +12,6 @@ PRELUDE = """
 from gevent import monkey
 monkey.patch_all()
 import signal, sys, time, fencedb, gevent, psycopg
-signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job inherits SIG_IGN
 def connect():
     return psycopg.connect(sys.argv[1])
 def say(*words):

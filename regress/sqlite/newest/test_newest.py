@@ -142,8 +142,9 @@ def test_the_cpp_tests_pass_with_the_newest_sqlite():
 def test_the_matrix_passes_with_its_assertions(tmp_path):
     unpack(download(tmp_path), tmp_path)
     succeed(compiler(), *FLAGS, "-DSQLITE_DEBUG", tmp_path / "sqlite3.c", "-o", tmp_path / LIBRARY, *LIBS)
+    # A Python that brings its own SQLite would prefer that to one in LD_LIBRARY_PATH.
     python = functools.partial(succeed, sys.executable,
-                               env=dict(os.environ, LD_LIBRARY_PATH=str(tmp_path)))
+                               env=dict(os.environ, LD_PRELOAD=str(tmp_path / LIBRARY)))
     python("-c", "import sqlite3; assert ('DEBUG',) in"
                  " sqlite3.connect('').execute('PRAGMA compile_options')")
     # Without -s, pytest would swallow the text of a failed assertion.
