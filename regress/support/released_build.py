@@ -51,7 +51,9 @@ def tree(*command):
 
 def made(target):
     """The path of that target of its Makefile; it is made once."""
-    return tree("make", "-s", f"-j{os.cpu_count()}", "CXXFLAGS=-O1 -g0", target) / target
+    # The release compiles its tests with a clang++ that scripts/deps does not install.
+    return tree("make", "-s", f"-j{os.cpu_count()}", "CXXFLAGS=-O1 -g0", "TEST_CXX=$(CXX)",
+                target) / target
 
 
 def library():
