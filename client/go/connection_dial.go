@@ -252,7 +252,7 @@ func askServer(ctx context.Context, conn *sql.Conn) (found server, err error) {
 	if found.readCommitted = isolation == "read committed"; address != "" {
 		found.host = net.JoinHostPort(address, port)
 	}
-	return found, err
+	return found, lostIfStuck(err)
 }
 
 // lookUp runs a query whether or not there is an outage.

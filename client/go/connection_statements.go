@@ -70,6 +70,9 @@ func (s server) onPrimary(query string) string {
 func rows[T any](ctx context.Context, s *Session, on querier, fields func(*T) []any, query string,
 	values ...any) (all []T, _ error) {
 	found, err := on.QueryContext(ctx, s.dialect(query), values...)
+	if _, outsideTransaction := on.(runner); outsideTransaction {
+		err = lostIfStuck(err)
+	}
 	if err != nil && on == querier(s.db) {
 		return nil, s.notConnected(ctx, err)
 	} else if err != nil {

@@ -129,6 +129,16 @@ func (s *Session) notConnected(ctx context.Context, err error) error {
 	return join(errNoConnection, err, "")
 }
 
+// lostIfStuck converts the error of a statement on a connection that nobody else is using. If a
+// connection ends just after a server's error, lib/pq leaves it in the pool, and then takes it for
+// busy for ever. In a transaction, the same words mean that the application has left rows open.
+func lostIfStuck(err error) error {
+	if err != nil && err.Error() == "pq: there is already a query being processed on this connection" {
+		return asConnectionLost(err)
+	}
+	return err
+}
+
 // isPoolClosed tells whether the application has closed its *sql.DB or pgxpool.
 func isPoolClosed(err error) bool {
 	return err.Error() == "sql: database is closed" || err.Error() == "closed pool"

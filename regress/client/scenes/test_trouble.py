@@ -90,6 +90,20 @@ def test_no_error_ends_a_call_whose_campaign_has_been_answered(client, own, star
             assert not started["member"][2].reply()
 
 
+@pytest.mark.long(but="go_pq")
+@plays("postgresql", also={"go_pq"})
+@minimal
+def test_a_connection_that_ends_between_an_error_and_ready_for_query_is_replaced(stage):
+    owner, (port, proxy) = stage.actor("owner"), stage.proxy()
+    assert owner.ask("acquire held 0") == "1"
+    _, call = start_waiting(stage, "waiter", lease=SHORT, port=port)
+    proxy("fatal ERROR:22000 trouble at scene")
+    wait_until(lambda: not proxy("unspent"))
+    assert owner.ask("release held") == "ok"
+
+    assert call.answer() == "2"
+
+
 def replace_by_a_copy(stage, server, engine):
     """As after pg_upgrade, the database then refuses every write until it is adopted."""
     name = stage.address["dbname"]

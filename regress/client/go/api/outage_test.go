@@ -248,6 +248,22 @@ func TestWorkThatCommitsAndBreaksItsConnectionIsNotRepeated(t *testing.T) {
 	s.equal(s.rows(), 2)
 }
 
+func TestRowsThatWorkLeavesOpenAreNoLostConnection(t *testing.T) {
+	needsPostgreSQL(t)
+	if os.Getenv("GO_DRIVER") != "pq" {
+		t.Skip("only lib/pq has the same error for a connection that has ended")
+	}
+	s := open(t)
+	err := s.acquire().Transact(ctx, func(tx *sql.Tx) error {
+		rows, err := tx.Query("SELECT generate_series(1, 2)")
+		s.is(err, nil)
+		defer rows.Close()
+		return s.insert(tx)
+	})
+	s.says(err, "already a query being processed")
+	s.equal(errors.Is(err, fencedb.ErrConnectionLost), false)
+}
+
 func TestWorkThatCommitsAndThenMeetsATransientErrorIsNotRepeated(t *testing.T) {
 	s := open(t)
 	failing := func(statement string) fencedb.Work {
