@@ -8,6 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import psutil
 import pytest
 from client.command import (FENCE, LEASE, LOOP, SURVIVORS, Shell, await_waiters, fence_run, started,
                             state_of, status_of, survivors)
@@ -33,7 +34,7 @@ def after_its_command(program):
 
 @ON_SQLITE
 def test_the_output_of_a_finished_job_is_whole(run):
-    script = "seq 300000 | tee >(sleep 0.2; xz -1 > dump.xz) > plain"
+    script = "seq 300000 | tee >(cat > held; sleep 0.2; xz -1 < held > dump.xz) > plain"
     job = run(f"exec bash -c {shlex.quote(script)}", "--tick", "1")
     assert (status_of(job), job.said()) == (0, "")
     assert lzma.decompress(Path("dump.xz").read_bytes()) == Path("plain").read_bytes()
@@ -101,6 +102,17 @@ def test_a_step_under_timeout_ends_with_the_key(run, database, end, nested):
     assert (status_of(successor), successor.said()) == (0, "successor 2\n")
     first.thaw()
     assert status_of(first) == {"term": 143, "kill": -9}.get(end, 3)
+
+
+@ON_SQLITE
+@pytest.mark.usefixtures("run")
+def test_a_step_ends_if_the_whole_session_of_fence_is_killed(start):
+    job = started(start(FENCE, *"run n k -- sh -c".split(), UNDER_TIMEOUT, own_session=True))
+    for child in psutil.Process(job.process.pid).children():  # They must not outlive it briefly.
+        if os.getsid(child.pid) == job.process.pid:
+            child.kill()
+    job.process.kill()
+    wait_until(lambda: not survivors())
 
 
 @ON_SQLITE

@@ -303,7 +303,8 @@ def first_difference(make_model, rounds=40):
 
 
 # Rules that matter only where several rows or keys meet, which random steps bring about seldom.
-SELDOM = {"a moved row under its old key", "a displaced row", "two epochs among many"}
+SELDOM = {"a moved row under its old key", "a displaced row", "two epochs among many",
+          "a depose that opens no rows"}
 
 
 @pytest.mark.long("mutants")
