@@ -108,7 +108,8 @@ def test_a_step_under_timeout_ends_with_the_key(run, database, end, nested):
 @pytest.mark.usefixtures("run")
 def test_a_step_ends_if_the_whole_session_of_fence_is_killed(start):
     job = started(start(FENCE, *"run n k -- sh -c".split(), UNDER_TIMEOUT, own_session=True))
-    for child in psutil.Process(job.process.pid).children():  # They must not outlive it briefly.
+    # The children go first, so that a watchdog among them has no time to notice the end of fence.
+    for child in psutil.Process(job.process.pid).children():
         if os.getsid(child.pid) == job.process.pid:
             child.kill()
     job.process.kill()
