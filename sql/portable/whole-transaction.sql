@@ -109,5 +109,7 @@ BEGIN
     AND fence_internal.has_written()
   THEN
     PERFORM fence_internal.check_owner(me);
+    -- The caller has won the key since r was read, but this release would still assert nothing.
+    PERFORM fence_internal.refuse_owner(fence_internal.judge_owner(r, me), me, r);
   END IF;
 END $$;

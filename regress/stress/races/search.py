@@ -124,7 +124,9 @@ class Search:
         pair = Pair(self.target, {"A": a, "B": b}, {})
         for order in "", "AB", "BA", "B", "A":
             pair.serial[order] = self.run_serially({name: pair.calls[name] for name in order})
-        self.check_pause_points(a, pair.serial["A"].state != pair.serial[""].state)
+        # A note is the caller's own write, for which Fence takes no lock.
+        before, after = ({**pair.serial[order].state, "notes": 0} for order in ("", "A"))
+        self.check_pause_points(a, after != before)
         if all(one.state == pair.serial[""].state for one in pair.serial.values()):
             return
         self.same_as_first: set[int] = set()

@@ -44,6 +44,11 @@ def test_a_try_compares_again_under_the_keys_lock(start, target):
     start(target, "released").run("try_lock", "lock", only_schedule=1)
 
 
+@pytest.mark.parametrize("target", ["block", "sql"])
+def test_a_write_needs_a_true_release_although_its_caller_wins_the_key_meanwhile(start, target):
+    start(target, "new").run("write_release", "campaign_again", only_schedule=1)
+
+
 @LONG
 @pytest.mark.parametrize("state", STATES)
 @pytest.mark.parametrize("target", TARGETS)
