@@ -302,7 +302,7 @@ def first_difference(make_model, rounds=40):
     return None
 
 
-# Rules that matter only where several rows or keys meet, which random steps bring about seldom.
+# Rules that matter only where several rows, keys or calls meet, which random steps bring about seldom.
 SELDOM = {"a moved row under its old key", "a displaced row", "two epochs among many",
           "a depose that opens no rows"}
 
