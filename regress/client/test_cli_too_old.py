@@ -44,6 +44,7 @@ def test_no_subcommand_is_left_out():
             "install", "doctor", "completion", "manual"}
 
 
+@pytest.mark.long(but="postgresql")
 @AND_SQL_EDITION
 def test_only_doctor_and_install_accept_it(old, engine, monkeypatch):
     url, contents = old

@@ -19,6 +19,7 @@ def errors_of(source, *flags):
     return lines
 
 
+@pytest.mark.long(but="0")
 @pytest.mark.parametrize("shortcut", range(6))
 def test_code_that_skips_the_commit_does_not_compile(shortcut):
     source = (variant.TOP / "regress/client/programs/forbidden.cc").read_text()

@@ -84,7 +84,12 @@ def run_in_new_database(host):
     renew_database(host)
 
 
-@pytest.mark.parametrize("name", CONTEXTS)
+# The gate has every context on the extension.
+IN_GATE = "autocommit", "block", "savepoint", "trigger", "exception_block", "in_held_cursor"
+
+
+@pytest.mark.parametrize("name", [
+    pytest.param(name, marks=() if name in IN_GATE else pytest.mark.long) for name in CONTEXTS])
 def test_every_call_briefly(failures, name):
     if failed := failures(CONTEXTS[name], CALLS, cell=pg_cell.BriefCell):
         pytest.fail(failed, pytrace=False)

@@ -113,7 +113,7 @@ def test_an_upgrade_does_not_wait_for_an_owners_open_transaction(old):
     assert_fenced(old)
 
 
-@each_release
+@pytest.mark.parametrize("version", release.marked(RELEASES))
 def test_the_script_of_a_release_takes_this_one_for_later(empty, version):
     empty.server.install(empty.name)
     before = empty.dump()

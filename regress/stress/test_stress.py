@@ -176,6 +176,7 @@ def test_trims_values_and_deletes(stress, level):
                  delete=1, ZF013=1, **calls)
 
 
+@pytest.mark.long(but="postgresql")
 @evicts
 @NOT_ON_SQLITE
 def test_claims_inside_transactions(stress, engine):

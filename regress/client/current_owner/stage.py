@@ -44,6 +44,7 @@ def parse_cases(text):
 
 
 CASES = read_cases(Path(__file__).with_name("cases.txt")) | parse_cases(generated_jobs.cases())
+SLOW = {"a_job_costs_no_more_after_many_failures"}
 
 
 def waits_for_a_lease(steps):
@@ -53,13 +54,13 @@ def waits_for_a_lease(steps):
 
 def combinations(groups, in_gate):
     """Each case with each name in the groups, on one edition. It is long for the other names than
-    those `in_gate`."""
+    those `in_gate`, and a slow case for all but the first group."""
     for row, case in enumerate(CASES):
         for column, names in enumerate(groups):
             for at, name in enumerate(names):
                 engine = ("postgresql", "sql")[(row // len(names) + column + at) % 2]
-                yield pytest.param(case, name, engine,
-                                   marks=() if name in in_gate else pytest.mark.long)
+                is_long = name not in in_gate or (case in SLOW and column > 0)
+                yield pytest.param(case, name, engine, marks=pytest.mark.long if is_long else ())
 
 
 class Players:

@@ -73,6 +73,7 @@ with fencedb.follow_owner(psycopg_pool.ConnectionPool(sys.argv[1], min_size=1, o
 """
 
 
+@pytest.mark.long(but="with_owner")
 @pytest.mark.parametrize("first, last", [
     (100, 200), pytest.param(1000, 10000, marks=pytest.mark.long)])
 @pytest.mark.parametrize("view", ["without_owner", "with_owner", "on_pool"])

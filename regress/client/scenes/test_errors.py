@@ -79,6 +79,7 @@ def test_failed_connections(client, own, start):
     assert not wrong, "\n".join(wrong)
 
 
+@pytest.mark.long(but="python")
 @ON_THE_EDITION
 @minimal
 def test_errors_of_a_leaders_work(stage, place_server):
@@ -99,6 +100,7 @@ def test_errors_of_a_leaders_work(stage, place_server):
     assert not wrong, "\n".join(wrong)
 
 
+@pytest.mark.long(but="node")
 @ON_THE_EDITION
 @minimal
 def test_the_codes_of_fence_and_an_unknown_outcome(client, stage, place_server):

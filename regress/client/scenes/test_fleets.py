@@ -96,6 +96,7 @@ def test_a_new_process_waits_for_its_warmup_unless_it_is_needed(stage):
     fleet.settle(b=2, c=2)
 
 
+@pytest.mark.long(but="go")
 @EVERYWHERE
 def test_a_join_a_sigterm_and_a_kill_each_make_the_fewest_moves(stage):
     fleet = Fleet(stage, 6, STEADY)

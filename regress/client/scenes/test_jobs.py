@@ -53,6 +53,7 @@ def test_a_tick_that_is_done_is_skipped_while_the_key_is_held(stage):
     assert [b.ask("once k 1 -", 10), b.ask("once k 2 100")] == ["skipped", "contended"]
 
 
+@pytest.mark.long(but="python")
 @ON_POSTGRESQL
 @minimal
 def test_losers_wait_and_repeat_only_a_run_that_crashed(stage):

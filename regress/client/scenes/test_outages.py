@@ -226,6 +226,7 @@ def test_a_file_without_fence_is_a_fault_of_the_setup(stage, tmp_path):
         "setup"] * 3
 
 
+@pytest.mark.long(but="python")
 @EVERYWHERE
 @minimal
 def test_labels_and_keys_stay_text_in_errors_and_logs(stage):

@@ -4,6 +4,7 @@ from client.scenes.scene_stage import ON_POSTGRESQL, STEADY, minimal, stage_on
 from program import wait_until
 
 
+@pytest.mark.long(but="go")
 @ON_POSTGRESQL
 @minimal
 def test_owners_and_leaders_go_on_after_a_restart(client, own, start):

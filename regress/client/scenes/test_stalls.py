@@ -150,6 +150,7 @@ def test_no_leader_or_member_exits_during_an_outage(stage, connections):
     assert not any(order.reply() for order in orders)
 
 
+@pytest.mark.long(but="python")
 @ON_POSTGRESQL
 @minimal
 def test_a_stall_ends_a_hung_transaction_and_a_long_statement_without_a_successor(stage):

@@ -245,6 +245,7 @@ def test_a_leader_whose_work_fails_pauses_outside_the_line(stage, option, error)
     wait_until(stage.notes)
 
 
+@pytest.mark.long(but="python")
 @plays("postgresql", "sql", without={"cpp"})
 def test_events_have_their_fields(stage, monkeypatch):
     def events(actor, name):

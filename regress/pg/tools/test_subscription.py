@@ -42,6 +42,7 @@ def state(server):
             for table in STATE}
 
 
+@pytest.mark.long(but="migrate")
 @pytest.mark.parametrize("prepare", [copy_schema, migrate])
 def test_a_cutover_loses_nothing(pair, tmp_path, prepare):
     old, new = pair

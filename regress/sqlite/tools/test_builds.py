@@ -47,6 +47,7 @@ def repairs(said, words):
     return [repair for problem, repair in said["doctor"].items() if words in problem]
 
 
+@pytest.mark.long(but="debian")
 @pytest.mark.parametrize("build", ["python-oldest", "debian"])
 def test_conformance(build):
     succeed(python_of(build), variant.TOP / "regress/conformance/run.py")
