@@ -22,7 +22,7 @@ def test_an_owner_keeps_its_key_when_its_connections_are_cut(stage):
     assert [a.ask("write k 2"), a.losses()] == ["ok", []]
 
 
-@pytest.mark.long(but="node")
+@pytest.mark.long(but="java")
 @ON_POSTGRESQL
 @minimal
 def test_silent_connections_are_replaced_by_an_owner_and_by_a_waiter(stage):
@@ -74,7 +74,7 @@ def test_the_error_names_a_pgxpool_of_one(stage, monkeypatch):
     assert "pool_max_conns" in outage[0]
 
 
-@pytest.mark.long(but="cpp")
+@pytest.mark.long(but="java")
 @ON_POSTGRESQL
 @minimal
 def test_without_a_server_the_key_is_lost_and_no_call_hangs(stage):

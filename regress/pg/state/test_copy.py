@@ -79,7 +79,7 @@ WRITES = [append_sql("k", 5, 9), append_sql("never", 1, 1), claim_sql("k", 5), c
           "SELECT fence.fence_reset('n', 'k', 1)", "SELECT fence.fence_lineage_accept()"]
 
 
-@pytest.mark.long(but="pg_restore")
+@pytest.mark.long(but="psql")
 def test_copy_is_read_and_not_written_until_it_is_adopted(server, copy):
     log = Log(copy, "k")
     for write in WRITES:
