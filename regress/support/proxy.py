@@ -24,6 +24,7 @@ input. The first five orders are spent on the next request with TEXT in it:
     free              sends what is held, and waits for the server's answer
     silence           every existing connection stays open, but passes nothing more, not even its end
     cut               every existing connection ends, also a silent one
+    ended             how many connections have ended here too, so that their clients can know it
     unspent           how many of those orders still wait for their request
     delay MS          from now on, every round trip takes that much longer
     count TEXT        how many requests have had TEXT in them, since the first such order
@@ -101,7 +102,7 @@ class Proxy:
         self.target = target
         self.orders, self.held, self.syncs, self.trips = [], [], 0, 0
         self.links, self.refusal, self.bars, self.barred, self.refused = set(), None, {}, 0, 0
-        self.delay, self.counted, self.swallowed = 0, {}, []
+        self.delay, self.counted, self.swallowed, self.ended = 0, {}, [], 0
         self.lock = threading.Lock()
 
     def accept(self, listener):
@@ -164,6 +165,7 @@ class Proxy:
         with self.lock:
             if not link.silent:  # a silent link stays, or collecting its sockets would close them
                 self.links.discard(link)
+                self.ended += 1
 
     def obey(self, order, text):
         if order == "free":
@@ -199,7 +201,7 @@ class Proxy:
             elif text:
                 self.orders.append((order, text.encode()))
             counts = {"syncs": self.syncs, "trips": self.trips, "barred": self.barred,
-                      "refused": self.refused}
+                      "refused": self.refused, "ended": self.ended}
             return counts.get(order, len(self.orders))
 
 

@@ -102,11 +102,11 @@ def test_a_burst_of_transactions_keeps_its_connections_for_a_while(stage, behind
 
 @WITH_A_POOL
 def test_idle_connections_that_the_server_has_closed_fail_no_transaction(stage, behind_proxy):
-    a, _ = behind_proxy(keys=4)
+    a, proxy = behind_proxy(keys=4)
     burst(a, 4)
-    closed = stage.backends()
+    before, closed = proxy("ended"), stage.backends()
     stage.database.rows(f"SELECT pg_terminate_backend(unnest(ARRAY{list(closed)}))")
-    wait_until(lambda: not closed & stage.backends())
+    wait_until(lambda: proxy("ended") >= before + len(closed))
 
     assert [a.ask("write k0 y"), a.ask("acquire j 0")] == ["ok", "1"]
 
