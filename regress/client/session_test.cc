@@ -303,6 +303,7 @@ TEST_P(SessionsOnAServer, KeysAreRenewedInBatchesAndTheOldestFirst) {
         " WHERE clock_timestamp() + remaining_ms * interval '1 ms' > since + interval '27 s'");
   };
   Events first_batch;
+  Events full_batch;
   when(Trace::answered, "fence_renew_many",
        [&] { first_batch.add(of_renewed("count(*) <= 2000 AND min(key) = '0'")); });
   const Session session = open(watched(), 24s);
@@ -315,6 +316,16 @@ TEST_P(SessionsOnAServer, KeysAreRenewedInBatchesAndTheOldestFirst) {
   AWAIT(first_batch.count() == 1);
   EXPECT_EQ(first_batch.all(), Texts{"1"});
   AWAIT(of_renewed("count(*)") == "2001");
+
+  // On a slow machine, only the oldest keys were due at first. After this pause, all of them are.
+  when(Trace::answered, "fence_renew_many", [&] {
+    let_pass(4100ms);
+    when(Trace::answered, "fence_renew_many", [&] {
+      full_batch.add(ask("SELECT count(*) <= 2000 FROM @fence_leases WHERE remaining_ms > 20000"));
+    });
+  });
+  AWAIT(full_batch.count() == 1);
+  EXPECT_EQ(full_batch.all(), Texts{"1"});
   session.close();
 }
 
