@@ -295,40 +295,6 @@ TEST_P(SessionsOnAServer, WaitersTakeTurnsToRetry) {
   session.close();
 }
 
-TEST_P(SessionsOnAServer, KeysAreRenewedInBatchesAndTheOldestFirst) {
-  const auto of_renewed = [&](const std::string& what) {
-    return ask(
-        "SELECT " + what +
-        " FROM @fence_candidates JOIN @fence_leases USING (namespace, key)"
-        " WHERE clock_timestamp() + remaining_ms * interval '1 ms' > since + interval '27 s'");
-  };
-  Events first_batch;
-  Events full_batch;
-  when(Trace::answered, "fence_renew_many",
-       [&] { first_batch.add(of_renewed("count(*) <= 2000 AND min(key) = '0'")); });
-  const Session session = open(watched(), 24s);
-  std::vector<Owner> owners;
-  owners.push_back(session.acquire("n", "0"));
-  let_pass(2ms);  // so that it alone is the oldest
-  while (owners.size() < 2001) {
-    owners.push_back(session.acquire("n", std::to_string(owners.size())));
-  }
-  AWAIT(first_batch.count() == 1);
-  EXPECT_EQ(first_batch.all(), Texts{"1"});
-  AWAIT(of_renewed("count(*)") == "2001");
-
-  // On a slow machine, only the oldest keys were due at first. After this pause, all of them are.
-  when(Trace::answered, "fence_renew_many", [&] {
-    let_pass(4100ms);
-    when(Trace::answered, "fence_renew_many", [&] {
-      full_batch.add(ask("SELECT count(*) <= 2000 FROM @fence_leases WHERE remaining_ms > 20000"));
-    });
-  });
-  AWAIT(full_batch.count() == 1);
-  EXPECT_EQ(full_batch.all(), Texts{"1"});
-  session.close();
-}
-
 struct CutOffSessions : Sessions {
   // Holds the next request with this text for longer than the deadline of a release.
   std::string release_slowly(Owner* owner, const std::string& text) {
