@@ -252,3 +252,13 @@ test('BEGIN travels with an assertion that needs a round trip of its own', async
     await client.end();
   }
 });
+
+test('the COMMIT of a transaction that failed before the block names the cause', async (t) => {
+  const client = await hookedClient(t);
+  await client.query('BEGIN');
+  await client.query(insert(1));
+  await assert.rejects(client.query('SELECT 1 / 0'), { code: '22012' });
+  await own(t, () => assert.rejects(client.query('COMMIT'), /rolled back after an ignored error/));
+  await client.query(insert(2));
+  await stored(2);
+});
