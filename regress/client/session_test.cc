@@ -186,9 +186,10 @@ TEST_P(Sessions, SlowCallbackDelaysNoRenewalAndNoLapse) {
 TEST_P(Sessions, BusyWriterDoesNotStarveItsRenewals) {
   const Session session = open(admin, brief);
   const Owner owner = session.acquire("n", "k");
-  const Instant end = now() + brief;
+  // A renewal could slip into any gap by luck, so there are few gaps, and several renewals.
+  const Instant end = now() + 2 * brief;
   while (now() < end) {
-    ASSERT_EQ(OUTCOME(owner.transact([](Transaction& /*open*/) { let_pass(50ms); })), "ok");
+    ASSERT_EQ(OUTCOME(owner.transact([](Transaction& /*open*/) { let_pass(200ms); })), "ok");
   }
 }
 
