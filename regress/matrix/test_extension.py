@@ -49,9 +49,15 @@ def check_context(host, failures, name, cell):
         pytest.fail(failed, pytrace=False)
 
 
+# The gate has a context that is much like each of these.
+LONG = ("beside_parallel_scan", "beside_held_cursor", "in_scroll_cursor", "in_portal", "copy_to",
+        "deferred_to_commit", "exception_handler")
+
+
 @WITH_ASSERTIONS
 @LOGICAL
-@pytest.mark.parametrize("name", CONTEXTS)
+@pytest.mark.parametrize("name", [
+    pytest.param(name, marks=pytest.mark.long if name in LONG else ()) for name in CONTEXTS])
 def test_every_call_briefly(host, failures, name):
     check_context(host, failures, name, pg_cell.BriefCell)
 

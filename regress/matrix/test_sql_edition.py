@@ -85,7 +85,7 @@ def run_in_new_database(host):
 
 
 # The gate has every context on the extension.
-IN_GATE = "autocommit", "block", "savepoint", "trigger", "exception_block", "in_held_cursor"
+IN_GATE = "autocommit", "block", "savepoint", "exception_block"
 
 
 @pytest.mark.parametrize("name", [
@@ -110,9 +110,8 @@ def test_every_call_in_a_new_session(failures, name):
 
 
 @pytest.mark.skipif(not HAS_CRON, reason="the server of PG_CONFIG has no pg_cron")
-@pytest.mark.parametrize("name", [
-    pytest.param(name, marks=() if name == "loop" else pytest.mark.long)
-    for name in pg_jobs.CONTEXTS])
+@pytest.mark.long
+@pytest.mark.parametrize("name", pg_jobs.CONTEXTS)
 def test_from_a_worker(failures, name):
     if failed := failures(CONTEXTS[name], CALLS, from_workers=True):
         pytest.fail(failed, pytrace=False)

@@ -19,7 +19,7 @@ from matrix.sqlite_contexts import CONTEXTS, SCHEMA, Context, statement
 LONG = ("first_in_block", "first_in_savepoint", "first_in_upsert", "attached_in_block",
         "into_attached", "beside_correlated_query", "in_correlated_query", "in_recursive_query",
         "beside_returning", "blocks", "blocks_beside_query", "upsert_in_block", "savepoints",
-        "shared_cache_in_block")
+        "shared_cache_in_block", "both_files")
 INTERNAL = re.compile(r"fence(_statements|(_main)?_transaction|_\w+_v\d+)?")
 
 

@@ -34,11 +34,12 @@ def results(request, server, tmp_path_factory):
 def case(path):
     """A spec has its marks in a line like `# marks: quick`, which isolationtester omits."""
     lines = re.findall(r"^# marks: (.+)$", path.read_text(), re.MULTILINE)
+    if path.suffix == ".sql":
+        lines.append("every_build")
     return pytest.param(path, id=f"{path.parent.name}/{path.stem}",
                         marks=[getattr(pytest.mark, name) for name in " ".join(lines).split()])
 
 
-@pytest.mark.every_build
 @pytest.mark.parametrize("path", [case(path) for pattern in ("sql/*.sql", "specs/*")
                                   for path in sorted(HERE.glob(pattern))])
 def test_output_is_as_expected(path, results):

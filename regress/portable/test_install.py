@@ -24,6 +24,12 @@ OPEN = """SELECT oid::regprocedure::text FROM pg_proc
       AND has_schema_privilege('public', 'fence_internal', 'USAGE') ORDER BY 1"""
 
 
+@pytest.fixture(scope="module")
+def new_objects(sql_server):
+    with new_database(sql_server) as new:
+        return fence_objects(new.fill())
+
+
 @pytest.fixture
 def empty(sql_server):
     with new_database(sql_server, install=False) as database:
@@ -86,15 +92,14 @@ def test_the_dump_of_a_release_restores_whole_and_is_fenced(empty, version, upgr
     *((version, INSTALLER) for version in RELEASES),
     *(pytest.param(*one.values, SUPERUSER, marks=one.marks) for one in release.marked(RELEASES))],
     indirect=["old"])
-def test_an_upgraded_database_equals_a_new_one_and_its_owners_go_on(old, user):
+def test_an_upgraded_database_equals_a_new_one_and_its_owners_go_on(old, user, new_objects):
     old.execute(INSTALLER, f"ALTER DEFAULT PRIVILEGES GRANT ALL ON FUNCTIONS TO {APP}")
     assert_unchanged(old, ["42501", f"connect as role {INSTALLER}"], APP)
     assert install(old, user) == ""
     old.assert_as_recorded(old.version)
     # The upgrade leaves these out while a closed session's process is still exiting.
     old.execute(user, "SELECT fence_internal.add_primary_keys()")
-    with new_database(old.server) as new:
-        assert fence_objects(old) == fence_objects(new.fill()) != ""
+    assert fence_objects(old) == new_objects != ""
     assert_unchanged(old, ["NOTICE", "is already installed"])
     assert_fenced(old)
     assert_only_writers_lock(old)

@@ -186,6 +186,7 @@ def by_upgrade(old, new):
     by_pg_upgrade(old.server, new.server)
 
 
+@pytest.mark.long(but="by_upgrade")
 @pytest.mark.needs_server("pg18")
 @pytest.mark.parametrize("version", release.marked(RELEASES))
 @pytest.mark.parametrize("move", [by_upgrade, copy, by_subscription])

@@ -138,7 +138,7 @@ def test_appends_on_sqlite(stress):
     assert_appends_are_sound(stress(APPENDS), claims=2 * SECONDS)
 
 
-@pytest.mark.long(but="read committed")
+@pytest.mark.long
 @ON_POSTGRESQL
 @pytest.mark.parametrize("level", LEVELS)
 def test_appends(stress, level):
@@ -214,6 +214,7 @@ def test_no_innocent_session_is_terminated_without_the_grant(stress_without_gran
                  claims=0, Handover=50, logged=20, **dict.fromkeys(EVICTIONS, 1))
 
 
+@pytest.mark.long(but="sql")
 @AND_SQL_EDITION
 def test_sweeps_beside_live_owners(stress):
     assert_sound(stress(SWEEPS), SECONDS / 2, ZF001=0, **dict.fromkeys(STANDINGS, 2))

@@ -11,6 +11,8 @@ from commands import run
 TESTS = variant.TOP / "regress/client/go"
 # The flags of each build. `make check` has time only for "pq", which leaves out the large drivers.
 BUILDS = {"race": ["-race"], "pq": ["-tags=only_pq"], "pgx4": ["-tags=pgx4,libsqlite3"]}
+# No test uses a debugger, and Go's tracebacks do not need DWARF.
+WITHOUT_DWARF = "-gcflags=all=-dwarf=false", "-ldflags=-w"
 
 
 def go(*arguments: str | Path, module: Path = TESTS) -> str:
@@ -28,7 +30,7 @@ def compile_with(build: str, command: str, *arguments: str | Path, module: Path 
     """Runs a command of Go with the flags of a build. Other test processes wait, and then use
     its cache."""
     with variant.locked(f"go/{build}"):
-        return go(command, *BUILDS[build], *arguments, module=module)
+        return go(command, *BUILDS[build], *WITHOUT_DWARF, *arguments, module=module)
 
 
 def mutation() -> list[str]:

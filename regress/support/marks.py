@@ -25,11 +25,12 @@ MARKS = (
     "sql_edition: it uses the SQL edition, which the server with assertions does not run")
 # Each of these patterns is the beginning of a test's ID.
 # These repeat the same code for many inputs, so only `make check-all` runs them under ASan.
-SLOW_UNDER_ASAN = ("client/test_cli[._]", *(f"sqlite/*/{name}_test.cc" for name in (
-    "assert_argument", "connection_switch", "direct_write", "doctor", "durability", "growth",
-    "argument", "call_forms", "guard_override", "number", "protected_indirect", "protected_odd",
-    "protected_shape", "protected_write", "schema_reread", "upgrade_tampered", "verify_attack",
-    "verify_healthy", "verify_reading")))
+SLOW_UNDER_ASAN = ("client/test_cli[._]", "core/*_property_test.cc", *(
+    f"sqlite/*/{name}_test.cc" for name in (
+        "assert_argument", "connection_switch", "direct_write", "doctor", "durability", "growth",
+        "argument", "call_forms", "guard_override", "number", "protected_indirect", "protected_odd",
+        "protected_shape", "protected_write", "schema_reread", "upgrade_tampered", "verify_attack",
+        "verify_healthy", "verify_reading")))
 # `make check-all` repeats these on the other servers, also without the mark every_build.
 SERVER_SUITES = ("pg/", "portable/", "conformance/differential/test_implementations.py",
                  "conformance/lease/test_once.py", "conformance/shard/test_fence_shard.py",

@@ -18,6 +18,8 @@ HAS = {"python": ALL, "node": ALL, "cpp": ALL - {"fleets"}, "go": ALL,
        "go_pool": ALL - {"sqlite"}, "java": set()}
 # asyncio runs the same coroutines as the threaded client. These scenes test what differs.
 SCENES_OF_ASYNCIO = "test_stalls", "test_fleet_shards", "test_ownership", "test_errors"
+# Starting a JVM costs several times as much as one of these scenes.
+LONG_WITH_JAVA = "test_many_callers", "test_connections", "test_trouble", "test_comparison"
 # For `make check`, which builds neither better-sqlite3 nor Go's race detector.
 QUICK = {"python": "sqlite", "python_async": "sql", "node": "postgresql", "cpp": "postgresql",
          "go_pq": "sql"}
@@ -32,8 +34,12 @@ NAME_THE_TIMEOUT = "sed -i '/BUSY_MS/s/int(/timeout=&/' regress/client/python/ac
 
 def out_of_rotation(module):
     """The clients with which only `make check-all` runs that module's scenes."""
-    always = {"go_pq", "go_pgx4", "go_pool"}
-    return always if module in SCENES_OF_ASYNCIO else always | {"python_async"}
+    resting = {"go_pq", "go_pgx4", "go_pool"}
+    if module not in SCENES_OF_ASYNCIO:
+        resting.add("python_async")
+    if module in LONG_WITH_JAVA:
+        resting.add("java")
+    return resting
 
 
 def parts_of(client):

@@ -138,6 +138,11 @@ def rounds(names, steps):
             yield coverage
 
 
+def test_a_few_random_steps_have_the_same_answers(both):
+    assert any(rounds(both, STEPS // 5)), "too many rounds ended without a verdict"
+
+
+@pytest.mark.long
 def test_random_steps_have_the_same_answers(both):
     missed = {(call, what) for call, whats in OUTCOMES.items() for what in whats}
     for coverage in rounds(both, STEPS):
@@ -156,7 +161,7 @@ def test_the_sql_edition_answers_what_the_scenario_says(case, sql_server, monkey
 
 
 @pytest.mark.parametrize("patch, steps", [
-    pytest.param("", STEPS // 10, id="short paths"),
+    pytest.param("", STEPS // 20, id="short paths"),
     pytest.param("", STEPS, id="short paths, long", marks=pytest.mark.long),
     pytest.param(WITHOUT_SHORT_PATHS, STEPS // 20, id="general paths"),
     pytest.param(WITHOUT_SHORT_PATHS, STEPS, id="general paths, long", marks=pytest.mark.long)])

@@ -261,6 +261,11 @@ def test_the_updated_catalog_equals_a_fresh_one(old):
     old.sql(UPDATE)
     fresh = catalog(old, create(old, "fresh"))
     assert catalog(old, "fence") == fresh
+
+
+@pytest.mark.parametrize("version", [release.LAST], indirect=True)
+def test_the_comparison_of_catalogs_sees_a_difference(old):
+    old.sql(UPDATE)
     for difference in ("REVOKE EXECUTE ON FUNCTION fence.fence_version FROM auditor",
                        "ALTER FUNCTION fence_internal.guard COST 7",
                        "ALTER EXTENSION fence DROP VIEW fence.fence_stat"):
@@ -288,6 +293,7 @@ def test_every_function_and_column_of_the_last_release_is_still_there(shared):
     assert released - set(shared.sql(interface, create(shared, "today")).splitlines()) == set()
 
 
+@pytest.mark.long(but="updated")
 @pytest.mark.needs_server("pg18")
 @pytest.mark.parametrize("updated", [False, True], ids=["library_only", "updated"])
 def test_pg_upgrade_to_another_major_keeps_all_and_needs_adoption(version, updated):

@@ -23,7 +23,7 @@ def own_server():
         yield server
 
 
-@pytest.mark.long(but="pg_repack")
+@pytest.mark.long(but="pg_repack-1")
 @pytest.mark.parametrize("tool, partitions", [*((tool, 1) for tool in TOOLS), ("pg_repack", 2)])
 @pytest.mark.expects_in_log("missing lock for relation .(index|table)_")  # pg_repack's own
 def test_nothing_acknowledged_is_lost(own, tmp_path, tool, partitions):
