@@ -160,7 +160,8 @@ MAJORS ?= 16 17
 part-pg18 part-long-pg18: override MAJORS := 18
 part-pg19: override MAJORS := 19
 # The parts whose tests each of these runs.
-part-pg18 part-majors: SELECTED := pg18
+part-pg18: SELECTED := pg18
+part-majors: SELECTED := majors pg18
 part-long-pg18: SELECTED := long-pg18
 part-pg19: SELECTED := pg19 pg18 long-pg18
 part-pg18 part-long-pg18 part-majors part-pg19: built

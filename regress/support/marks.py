@@ -50,6 +50,7 @@ NOT_ON_OLDEST = ("docs/*::test_the_unit_tests_pass_on_sqlite", "docs/*_databases
 # These parts read only the files that name their marks. Collecting all would take each worker
 # 12 s, and the other builds lack some of what the other files import.
 WORDS = {"quick": r"\bquick\b", "mutants": "mutants", "pg19": "pg19", "oldest": "also_oldest",
+         "majors": "INSTALLCHECK",
          **dict.fromkeys(("asserts", "pg18"), "every_build|needs_server")}
 SUITES = Path(__file__).parents[1]
 
@@ -99,6 +100,9 @@ def parts_of(item: pytest.Item) -> set[str]:
     if long:
         return {f"long-{build}" for build in builds | repeats}
     parts = builds | {f"long-{build}" for build in repeats}
+    # The order of locks can differ in any major, and `majors` runs none of the other repeats.
+    if item.nodeid.startswith("pg/test_installcheck.py::test_output_is_as_expected[specs/"):
+        parts.add("majors")
     return parts - {"main", "long-main"} | {"quick"} if item.get_closest_marker("quick") else parts
 
 

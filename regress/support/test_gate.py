@@ -46,8 +46,7 @@ def test_a_but_that_matches_no_case_is_an_error(tmp_path):
 
 @pytest.mark.long
 def test_check_all_runs_every_part_that_has_a_test():
-    """The part majors runs the tests of PostgreSQL 18 on other servers."""
-    assert ({part for part, _ in gate.collect(".")} | {"majors"}
+    assert ({part for part, _ in gate.collect(".")}
             == {*make_variable("GATE"), *make_variable("BEYOND_THE_GATE")})
 
 
