@@ -22,8 +22,10 @@ PROGRAM = shutil.which("pgbouncer") or shutil.which("pgbouncer", path="/usr/sbin
 class Pooler:
     port = PORT
 
-    def __init__(self, server, connections=1):
+    def __init__(self, server, connections=1, **settings):
+        """The settings of pgbouncer.ini replace the usual ones."""
         self.server = server
+        self.settings = settings
         self.connections = connections
         self.folder = self.process = None
 
@@ -69,7 +71,7 @@ listen_port = {self.port}
 unix_socket_dir = {self.folder}
 auth_file = {self.folder}/users
 logfile = {self.folder}/log
-""" + "".join(f"{name} = {value}\n" for name, value in settings.items()))
+""" + "".join(f"{name} = {value}\n" for name, value in (settings | self.settings).items()))
 
     def __exit__(self, *_):
         self.stop()

@@ -5,7 +5,6 @@ import variant
 
 VECTORS = json.loads((variant.TOP / "regress/conformance/vectors/timing.json").read_bytes())
 BATCH, PAUSES = VECTORS["renewal_batch"], VECTORS["connect_pauses"]
-FURTHER = VECTORS["further_connections"]  # the most that a session opens for calls, by default
 LEASES, FIXED, FORMULAS = VECTORS["leases"], VECTORS["fixed"], VECTORS["for_each_lease"]
 REMINDERS = VECTORS["reminders"]  # the ages of an outage at which it is logged again
 HANGING = VECTORS["hanging_connect_pauses"]  # by the number of attempts that hang

@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from client.current_owner import generated_jobs
 from program import Program, wait_until
 
 NAMESPACE = "app"
@@ -28,12 +27,8 @@ class Step(NamedTuple):
 
 
 def read_cases(path):
-    return parse_cases(path.read_text())
-
-
-def parse_cases(text):
     levels = [[]]
-    for line in text.splitlines():
+    for line in path.read_text().splitlines():
         if line and not line.startswith("#"):
             action, _, error = line.strip().partition(" => ")
             verb, _, text = action.partition(" ")
@@ -43,7 +38,7 @@ def parse_cases(text):
     return {case.verb: case.steps for case in levels[0]}
 
 
-CASES = read_cases(Path(__file__).with_name("cases.txt")) | parse_cases(generated_jobs.cases())
+CASES = read_cases(Path(__file__).with_name("cases.txt"))
 SLOW = {"a_job_costs_no_more_after_many_failures"}
 
 

@@ -96,8 +96,8 @@ def test_a_burst_of_transactions_keeps_its_connections_for_a_while(stage, behind
 
     wait_until(lambda: len(stage.backends()) < opened)
     assert time.monotonic() - began >= SECONDS["idle_limit"]
-    wait_until(lambda: len(stage.backends()) <= 4)
-    holds_for(0.5, lambda: len(stage.backends()) == 4)
+    wait_until(lambda: len(stage.backends()) <= 2)
+    holds_for(0.5, lambda: len(stage.backends()) == 2)
 
 
 @WITH_A_POOL
@@ -158,7 +158,7 @@ def test_calls_and_transactions_share_max_connections(behind_proxy):
 
 @plays("postgresql", "sql", without=cast.GO | cast.WITHOUT_CANCEL, also={"java"})
 def test_nothing_overtakes_a_cancelled_call(stage, behind_proxy):
-    a, proxy = behind_proxy()
+    a, proxy = behind_proxy(max_connections=3)
     proxy("count late-win")
     acquire = held(proxy, "late-win", a, "acquire late-win -")
     a.ask(f"cancel {acquire.id}")
@@ -266,4 +266,4 @@ def test_nested_transactions_and_a_fleet_exceed_max_connections(stage, behind_pr
     writes = [a.send(f"write {key} x pause").paused() for key in ("k0", 0, 1)]
 
     assert [write.go() for write in writes] == ["ok"] * 3
-    wait_until(lambda: len(stage.backends()) <= 4)
+    wait_until(lambda: len(stage.backends()) <= 2)

@@ -79,6 +79,17 @@ def test_failed_connections(client, own, start):
     assert not wrong, "\n".join(wrong)
 
 
+@plays("sql", without={"python_async"}, also={"java", "go_pq"})
+@minimal
+def test_a_wrong_password_is_final_although_a_proxy_reports_it_with_the_code_of_an_outage(stage):
+    port, order = stage.proxy()
+    actor = stage.actor(late=True, port=port)
+    for severity in "ERROR", "FATAL":
+        order(f"refuse {severity}:XX000 password authentication failed for user 'app'")
+        lead = actor.send("lead k")
+        assert lead.answer() != "ok" and "authentication failed" in " ".join(lead.reply())
+
+
 @pytest.mark.long(but="python")
 @ON_THE_EDITION
 @minimal

@@ -81,15 +81,16 @@ def test_a_deposed_run_does_not_count(stage):
     assert stage.notes() == ["1"]
 
 
+@pytest.mark.parametrize("mode", ["fast", pytest.param("immediate", marks=pytest.mark.long)])
 @ON_POSTGRESQL
 @minimal
-def test_a_job_that_returns_during_a_restart_runs_once(client, own, start):
+def test_a_job_that_returns_during_a_restart_runs_once(client, own, start, mode):
     endings = {key: words for key, words in ENDINGS.items() if client != "cpp" or ":a" not in words}
     with stage_on(own, client, start) as stage:
         a = stage.actor()
         jobs = {key: a.send(f"job {key} {words} pause").paused() for key, words in endings.items()}
-        failed = a.send("job k 7 - 0 own[ insert:o fail ] pause").paused()
-    own.stop()
+        failed = a.send("job k 7 - 0 own[ finish:o insert:o fail ] pause").paused()
+    own.stop(mode)
     for job in *jobs.values(), failed:
         let_return(a, job)
     holds_for(3, lambda: not any(job.reply() for job in jobs.values()))
@@ -104,7 +105,7 @@ def test_a_job_that_returns_during_a_restart_runs_once(client, own, start):
 
 @plays("postgresql", without=set(cast.HAS) - cast.GO, also=["go_pq"])
 def test_a_mark_outlasts_a_proxy_that_refuses_logins_with_an_error(stage):
-    """Neon's proxy has that code and severity for an outage, and also for a wrong password."""
+    """Neon's proxy has that code and severity for an outage."""
     port, order = stage.proxy()
     job = stage.actor(lease=60000, port=port).send("job k 7 - 0 own[ insert:o ] pause").paused()
     order("refuse ERROR:XX000 Couldn't connect to compute node")
@@ -113,9 +114,6 @@ def test_a_mark_outlasts_a_proxy_that_refuses_logins_with_an_error(stage):
     wait_until(lambda: order("refused") > 5 or job.reply())
     order("admit")
     assert job.answer() == "ran" and is_marked(stage)
-
-    order("refuse ERROR:XX000 password authentication failed for user 'app'")
-    assert stage.actor("b", late=True, port=port).send("lead j").answer() in ("other", "setup")
 
 
 @plays("postgresql", "sql", long=True)

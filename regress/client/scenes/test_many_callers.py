@@ -1,5 +1,6 @@
 """Callers with different keys in one session, and the further connections that they need."""
 import itertools
+import re
 import time
 
 import pytest
@@ -7,10 +8,12 @@ from client.scenes import cast
 from client.scenes.proxy_stage import LOGIN, SECONDS, deadlines_since, held, logins
 from client.scenes.scene_stage import holds_for, plays, stage_on
 from program import wait_until
-from timing_vectors import FORMULAS, FURTHER, LEASES
+from timing_vectors import FORMULAS, LEASES
 
-# Go's calls take their connections from the application's pool.
+ON_POSTGRESQL = plays("postgresql", "sql", also={"java"})
+# In Go, the application's pool opens and closes the connections.
 WITH_A_POOL = plays("postgresql", "sql", without=cast.GO, also={"java"})
+MOST = 9  # the max_connections of a session that may grow
 LEASE = 12000  # the longest whose calls have the shortest deadline
 DEADLINE, PAUSE_AFTER_BREAK = (FORMULAS[name][LEASES.index(LEASE)] / 1000
                                for name in ("call_deadline", "growth_pause_after_break"))
@@ -29,9 +32,29 @@ def overlap(actor):
     return True
 
 
-@plays("postgresql", "sql", also={"java"})
-def test_a_free_key_does_not_wait_for_a_blocked_call(behind_proxy):
+@ON_POSTGRESQL
+def test_by_default_calls_share_one_connection_and_a_long_queue_is_logged_once(behind_proxy):
+    def notices():
+        return re.findall("behind other calls.*", a.said())
+
     a, proxy = behind_proxy()
+    blocked, = block(proxy, a, 1)
+    began = time.monotonic()
+    calls = [a.send(f"acquire k{n} -") for n in range(1, 4)]
+    wait_until(notices)
+    assert time.monotonic() - began >= SECONDS["queue_notice"]
+    holds_for(0.3, lambda: not any(call.reply() for call in calls) and logins(proxy) == 2)
+    proxy("free")
+
+    assert [call.answer() for call in (blocked, *calls)] == ["1"] * 4
+    notice, = notices()
+    assert re.search("max_?connections", notice, re.I)
+    assert "cannot use the database" not in a.said()
+
+
+@ON_POSTGRESQL
+def test_a_free_key_does_not_wait_for_a_blocked_call(behind_proxy):
+    a, proxy = behind_proxy(max_connections=MOST)
     blocked, = block(proxy, a, 1)
 
     assert [a.ask("acquire j 0"), a.ask("write j x"), a.ask("release j")] == ["1", "ok", "ok"]
@@ -40,11 +63,10 @@ def test_a_free_key_does_not_wait_for_a_blocked_call(behind_proxy):
     assert blocked.answer() == "1"
 
 
-@pytest.mark.parametrize("limit", [None, 4])
-@WITH_A_POOL
-def test_calls_open_further_connections_up_to_a_limit(behind_proxy, limit):
-    most = limit or 2 + FURTHER
-    a, proxy = behind_proxy(max_connections=limit)
+@pytest.mark.parametrize("most", [3, pytest.param(12, marks=pytest.mark.long)])
+@ON_POSTGRESQL
+def test_calls_open_further_connections_up_to_a_limit(behind_proxy, most):
+    a, proxy = behind_proxy(max_connections=most)
     calls = [*block(proxy, a, most - 1), a.send("acquire j 0")]
     holds_for(0.3, lambda: not any(call.reply() for call in calls) and logins(proxy) == most)
     proxy("free")
@@ -54,20 +76,20 @@ def test_calls_open_further_connections_up_to_a_limit(behind_proxy, limit):
 
 @WITH_A_POOL
 def test_each_caller_adds_one_connection_and_idle_ones_close(stage, behind_proxy):
-    a, proxy = behind_proxy()
+    a, proxy = behind_proxy(max_connections=MOST)
     calls = block(proxy, a, 6)
     holds_for(0.3, lambda: logins(proxy) == 1 + 6)
     began = time.monotonic()
     proxy("free")
     assert [call.answer() for call in calls] == ["1"] * 6
 
-    wait_until(lambda: len(stage.backends()) <= 4)
+    wait_until(lambda: len(stage.backends()) == 2)
     assert time.monotonic() - began >= SECONDS["idle_limit"]
 
 
 @WITH_A_POOL
 def test_one_caller_opens_no_further_connection(behind_proxy):
-    a, proxy = behind_proxy()
+    a, proxy = behind_proxy(max_connections=MOST)
     began = time.monotonic()
     proxy("delay 15")
     for epoch in range(1, 11):
@@ -108,7 +130,7 @@ def test_a_further_connection_that_is_slow_or_refused_fails_no_call(behind_proxy
 
 @WITH_A_POOL
 def test_a_full_server_fails_no_call(behind_proxy):
-    a, proxy = behind_proxy()
+    a, proxy = behind_proxy(max_connections=MOST)
     proxy("delay 100")
     proxy("refuse 53300 sorry, too many clients already")
     wait_until(lambda: overlap(a) and proxy("refused"))
@@ -125,7 +147,7 @@ def test_further_connections_give_way_if_the_renewals_cannot_log_in(stage, behin
             call.answer()
         return len(stage.backends())
 
-    a, proxy = behind_proxy(lease=LEASE)
+    a, proxy = behind_proxy(lease=LEASE, max_connections=MOST)
     proxy("delay 100")
     wait_until(lambda: backends_after_calls() > 2)
     proxy("refuse 53300 sorry, too many clients already")
@@ -137,7 +159,7 @@ def test_further_connections_give_way_if_the_renewals_cannot_log_in(stage, behin
 @pytest.mark.long(but="python")
 @WITH_A_POOL
 def test_a_broken_call_pauses_further_connections(stage, behind_proxy):
-    a, proxy = behind_proxy(lease=LEASE)
+    a, proxy = behind_proxy(lease=LEASE, max_connections=MOST)
     proxy("cut-before it-breaks")
     began = time.monotonic()
     assert a.ask("acquire it-breaks -").isdigit()
@@ -150,7 +172,7 @@ def test_a_broken_call_pauses_further_connections(stage, behind_proxy):
 @pytest.mark.long(but="node")
 @pytest.mark.expects_in_log("canceling wait for synchronous replication")  # C++ cancels its calls.
 @plays("postgresql", without=cast.GO, also={"java"})  # The SQL edition's stage has no superuser.
-def test_an_absent_synchronous_standby_does_not_fill_the_server(client, own, start):
+def test_an_absent_synchronous_standby_does_not_fill_the_server(client, own, start, monkeypatch):
     def name_standbys(names):
         stage.database.rows(f"ALTER SYSTEM SET synchronous_standby_names = '{names}'")
         stage.one("SELECT pg_reload_conf()")
@@ -158,6 +180,7 @@ def test_an_absent_synchronous_standby_does_not_fill_the_server(client, own, sta
     def hanging():
         return stage.one("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
 
+    monkeypatch.setenv("MAX_CONNECTIONS", str(MOST))
     with stage_on(own, client, start) as stage:
         a = stage.actor(lease=LEASE)
         name_standbys("absent")
@@ -168,7 +191,7 @@ def test_an_absent_synchronous_standby_does_not_fill_the_server(client, own, sta
         calls = [a.send(f"acquire k{n} -") for n in range(30)]
         wait_until(lambda: hanging() > 1)
         # The kept connection is replaced after each deadline, and a repeated call adds one more.
-        holds_for(2 * DEADLINE + 2, lambda: hanging() <= 1 + FURTHER + 2 * (
+        holds_for(2 * DEADLINE + 2, lambda: hanging() <= MOST - 1 + 2 * (
             (time.monotonic() - began) // DEADLINE))
         name_standbys("")
 

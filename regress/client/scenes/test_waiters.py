@@ -8,7 +8,7 @@ from pathlib import Path
 from client.scenes import cast
 from client.scenes.scene_stage import EVERYWHERE, ON_POSTGRESQL, Stage, holds_for, minimal, plays
 from program import LONGEST, wait_until
-from timing_vectors import FIXED, FURTHER
+from timing_vectors import FIXED
 
 ME = "poller"  # only a poll has the label in it
 SLOW_POLL = 0.49  # 500 ms, on a timer that may round
@@ -276,13 +276,14 @@ def test_a_key_of_the_session_itself_is_polled_slowly(stage):
 
 
 @plays("postgresql", "sql", without=cast.GO, also={"java"})
-def test_a_free_key_does_not_wait_behind_polls(stage):
+def test_a_free_key_does_not_wait_behind_polls(stage, monkeypatch):
+    monkeypatch.setenv("MAX_CONNECTIONS", "9")
     a = Busy(stage)
     for key in itertools.islice(KEYS, 8):
         rival(stage, key)
         a.send(f"acquire {key} -")
         a.await_line(key, "rival", ME)
-    for _ in range(FURTHER // 2):
+    for _ in range(3):  # half of the further connections
         a.proxy(f"hold {ME}")
     a.await_hold()
     before = a.polls()
