@@ -6,6 +6,7 @@ from copies import outcome
 from portable.sample import (RELEASES, SUPERUSER, Database, acquire, append, assert_fenced, claim,
                              lock, new_database, try_lock)
 from release import A, B
+from release_writer import write_portable
 from replica import Replica
 from scene import wait_until
 from sql_edition import APP, INSTALLER, SqlServer
@@ -130,7 +131,7 @@ def test_an_index_on_fence_key_is_analyzed_and_restored_for_an_owner_without_a_g
 
 
 def test_the_fixtures_of_a_release_restore_whole(source, target, tmp_path):
-    release.write_portable("next", source.server.build, tmp_path)
+    write_portable("next", source.server.build, tmp_path)
     dump = release.unpack_dump(tmp_path, "next", tmp_path)
     assert target.psql(INSTALLER, dump, "-o", "/dev/null") == ""
     target.assert_as_recorded("next", tmp_path)

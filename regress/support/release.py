@@ -1,10 +1,4 @@
-"""Writes the fixtures of a release, and compares a database with what that release read from it.
-
-usage: PYTHONPATH=scripts release.py VERSION BUILD
-
-BUILD is a build of that release, made by `make all sql-edition`. See migrations/README.md.
-"""
-import contextlib
+"""The frozen releases, and how a test compares a database with what a release read from it."""
 import gzip
 import itertools
 import json
@@ -12,26 +6,21 @@ import lzma
 import re
 import sqlite3
 import subprocess
-import sys
-import tarfile
-import time
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
-import psycopg
 import pytest
 from pgserver import TOP, Server
-from sql_edition import INSTALLER, SqlServer
 
 PG, SQLITE, CLIENT, PORTABLE = (TOP / f"regress/{suite}/fixtures"
                                 for suite in ("pg", "sqlite", "client", "portable"))
-VERSIONS = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"]
+# Each frozen release has one step, which leads to the version after it.
+VERSIONS = sorted((step.name.split("--")[1] for step in TOP.glob("migrations/pg/fence--*--*.sql")),
+                  key=lambda version: [int(number) for number in version.split(".")])
 LAST = VERSIONS[-1]
 # These releases have today's formats, so Fence serves their data before its upgrade too.
 SERVED = VERSIONS[VERSIONS.index("0.4.0"):]
-# A cluster's archive takes 3 MB, so a release gets one only if its format differs from this one.
-ARCHIVED_FORMAT = "4"
 A, B = "aaaaaaaa-0000-4000-8000-000000000001", "bbbbbbbb-0000-4000-8000-000000000002"
 ROLES = "CREATE ROLE app; CREATE ROLE auditor"
 
@@ -75,20 +64,11 @@ def recorded(folder: Path, version: str) -> Any:
     return json.loads((folder / f"{version}.json").read_text(encoding="utf-8"))
 
 
-def record(folder: Path, version: str, facts: Any) -> None:
-    text = json.dumps(facts, indent=1, ensure_ascii=False)
-    (folder / f"{version}.json").write_text(text + "\n", encoding="utf-8")
-
-
 def unpack_dump(folder: Path, version: str, into: Path) -> Path:
     """Writes the release's dump as plain SQL into that folder, and returns its path."""
     path = into / f"{version}.sql"
     path.write_bytes(lzma.decompress((folder / f"{version}.dump.xz").read_bytes()))
     return path
-
-
-def store_dump(folder: Path, version: str, dump: bytes) -> None:
-    (folder / f"{version}.dump.xz").write_bytes(lzma.compress(dump))
 
 
 def create_extension(server: Server, version: str | None) -> str:
@@ -160,80 +140,3 @@ def state_files(folder: Path, version: str | None) -> list[str]:
 def store_pg_state(server: Server, database: str, version: str | None) -> None:
     server.output([server.bindir / "psql", "-Xq", "-v", "ON_ERROR_STOP=1", "-d", database,
                    *state_files(PG, version)], env=server.environment())
-
-
-def write_dump(server: Server, folder: Path, version: str) -> None:
-    # Only recent minor versions of psql know \restrict.
-    dump = re.sub(r"^\\(un)?restrict .*\n", "", server.run("pg_dump"), flags=re.M)
-    store_dump(folder, version, dump.encode())
-
-
-def write_portable(version: str, build: Path, folder: Path = PORTABLE) -> None:
-    """The dump has the functions too, so it needs no script to restore."""
-    with SqlServer(build=build) as server:
-        server.sql("CREATE ROLE auditor")
-        server.psql(INSTALLER, *state_files(PORTABLE, LAST))
-        with psycopg.connect(server.dsn(), options="-c search_path=public,fence") as connection:
-            record(folder, version, answers(connection, PORTABLE_QUERIES + LATER_QUERIES))
-        write_dump(server, folder, version)
-
-
-def write_pg(version: str, build: Path) -> None:
-    with Server(build=build) as server:
-        server.sql(ROLES)
-        store_pg_state(server, "fence", version)
-        with psycopg.connect(server.dsn(), options="-c search_path=public,fence") as connection:
-            record(PG, version, answers(connection, PG_QUERIES + LATER_QUERIES))
-        write_dump(server, PG, version)
-        if server.sql("SELECT fence.fence_capabilities()->>'format'") == ARCHIVED_FORMAT:
-            return
-        server.stop()
-        with tarfile.open(PG / f"{version}-pg15.tar.xz", "w:xz") as archive:
-            for path in sorted(server.data.iterdir()):
-                if path.suffix not in (".conf", ".opts"):  # they name paths of this machine
-                    archive.add(path, path.name)
-
-
-def write_sqlite(version: str, build: Path) -> None:
-    library, path = build / "sqlite/fence.so", SQLITE / f"{version}.db"
-    shell = ["sqlite3", "-bail", "-cmd", f".load {library}", "-cmd", ".timeout 10000", str(path)]
-    subprocess.check_output([*shell, f".read {SQLITE}/make-format-7.sql"], cwd=TOP)
-    with contextlib.closing(sqlite3.connect(path, timeout=10)) as connection:
-        # Only a waiter that is killed leaves its row.
-        with subprocess.Popen([*shell, f"SELECT delegation_grant('docs', 'd2', '{B}', 100, 30000)"]
-                              ) as waiter:
-            deadline = time.monotonic() + 20
-            while not connection.execute("SELECT 1 FROM fence_waiter_v1").fetchall():
-                assert time.monotonic() < deadline, "the waiter does not wait"
-                time.sleep(0.01)
-            waiter.kill()
-        builtin = sqlite_interface(sqlite3.connect(":memory:"))
-        connection.enable_load_extension(True)
-        connection.load_extension(str(library))
-        interface = {name for name in sqlite_interface(connection) - builtin
-                     if not name.startswith("account_total.")}
-        record(SQLITE, version, {"answers": answers(connection, QUERIES + LATER_QUERIES),
-                                 "interface": sorted(interface)})
-    store_dump(SQLITE, version, subprocess.check_output([*shell, ".dump"]))
-
-
-def main(version: str, build: Path) -> None:
-    if version != LAST:
-        sys.exit(f"first add {version} to the end of VERSIONS in {__file__}")
-    if (SQLITE / f"{version}.db").exists():
-        sys.exit(f"the fixtures of {version} exist, and a release's fixtures never change")
-    write_sqlite(version, build)
-    write_pg(version, build)
-    write_portable(version, build)
-    # These describe programs, which need only work with the next release.
-    for earlier in CLIENT.glob("[0-9]*"):
-        earlier.unlink()
-    record(CLIENT, version, command_flags(build / "client/fence"))
-    with tarfile.open(CLIENT / f"{version}-headers.tar.xz", "w:xz", dereference=True) as archive:
-        archive.add(build.parent / "client/include/fence", "fence")
-
-
-if __name__ == "__main__":
-    if len(sys.argv) != 3:
-        sys.exit(__doc__)
-    main(sys.argv[1], Path(sys.argv[2]).resolve())
