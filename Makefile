@@ -7,7 +7,7 @@
 #   make BUILD=build/x FAILPOINTS=1 sqlite         can be killed at named points
 #   make BUILD=build/x CROSS_COMPILE=aarch64-linux-gnu- sqlite   for another platform
 
-VERSION := 0.10.0
+VERSION := 0.11.0
 BUILD := build
 WITHOUT :=
 FAILPOINTS :=

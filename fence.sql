@@ -1,4 +1,4 @@
--- Fence 0.10.0, SQL edition. Run this as a role that may create schemas in the database, and that
+-- Fence 0.11.0, SQL edition. Run this as a role that may create schemas in the database, and that
 -- the application does not use. See docs/operations/managed.md.
 --
 -- It installs, upgrades an earlier version, completes a schema-only copy, or leaves the same or a
@@ -46,10 +46,10 @@ BEGIN
           ' fence'
         USING ERRCODE = 'ZF012',
       HINT = 'keep using the extension, which has everything that the SQL edition has';
-  ELSIF string_to_array(installed, '.')::integer[] >= string_to_array('0.10.0', '.')::integer[]
+  ELSIF string_to_array(installed, '.')::integer[] >= string_to_array('0.11.0', '.')::integer[]
   THEN
     RAISE NOTICE 'the SQL edition of Fence % is already installed', installed;
-    IF installed <> '0.10.0' OR NOT pg_has_role(installer, 'MEMBER') THEN
+    IF installed <> '0.11.0' OR NOT pg_has_role(installer, 'MEMBER') THEN
       PERFORM set_config('search_path', callers_path, true);
       RETURN;
     END IF;
@@ -82,11 +82,11 @@ BEGIN
     PERFORM set_config('role', installer, true);
   END IF;
 
-  IF installed IS DISTINCT FROM '0.10.0' THEN
+  IF installed IS DISTINCT FROM '0.11.0' THEN
 -- Brings the database from the version "installed", which is NULL in a new one, to this one. It
 -- runs as the installer, who then owns the new objects too.
-IF installed <> ALL ('{0.2.0,0.3.0,0.4.0,0.5.0,0.6.0,0.7.0,0.8.0,0.9.0}') THEN
-  RAISE 'configuration: this script of Fence 0.10.0 does not know version % of the SQL edition',
+IF installed <> ALL ('{0.2.0,0.3.0,0.4.0,0.5.0,0.6.0,0.7.0,0.8.0,0.9.0,0.10.0}') THEN
+  RAISE 'configuration: this script of Fence 0.11.0 does not know version % of the SQL edition',
     installed USING ERRCODE = 'ZF012',
     HINT = 'use the script of that version or of a later one';
 END IF;
@@ -7511,7 +7511,7 @@ END $$;
 
 CREATE OR REPLACE FUNCTION fence.fence_version() RETURNS text IMMUTABLE PARALLEL SAFE LANGUAGE sql
   AS $$
-SELECT '0.10.0'$$;
+SELECT '0.11.0'$$;
 COMMENT ON FUNCTION fence.fence_version() IS 'Returns the version of the installed script.';
 
 CREATE OR REPLACE FUNCTION fence.fence_capabilities()

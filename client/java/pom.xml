@@ -4,7 +4,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>fencedb</groupId>
   <artifactId>fence-parent</artifactId>
-  <version>0.10.0</version>
+  <version>0.11.0</version>
   <packaging>pom</packaging>
   <name>Fence for Java</name>
   <description>The parent of Fence's libraries for JDBC and Spring Boot.</description>

@@ -2,7 +2,7 @@
 // Makes all copies of the package in a process act as one. A bundler or a reload makes several, and
 // one copy's hook would not see the owners of another.
 
-const version = '0.10.0';
+const version = '0.11.0';
 
 /**
  * Other versions read this too, so its members must keep their meaning.

@@ -4,7 +4,7 @@
   <parent>
     <groupId>fencedb</groupId>
     <artifactId>fence-parent</artifactId>
-    <version>0.10.0</version>
+    <version>0.11.0</version>
   </parent>
   <artifactId>fence-spring-boot</artifactId>
   <name>Fence for Spring Boot</name>

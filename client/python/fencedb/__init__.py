@@ -16,7 +16,7 @@ from ._lead import lead, lead_async
 from ._owner import Entry, Owner
 from ._session import Session
 
-__version__ = "0.10.0"
+__version__ = "0.11.0"
 """The version of this package. The database's Fence can have another."""
 __all__ = ["AsyncFleet", "AsyncHandle", "AsyncLeader", "AsyncOwner", "AsyncSession", "AsyncShard",
            "Conflict", "ConnectionLost", "Contended", "Entry", "FenceError", "Fleet", "Handle",

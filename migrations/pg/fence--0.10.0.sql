@@ -526,7 +526,6 @@ COMMENT ON COLUMN fence_internal.history.seq IS
 'Row 0 is a release that waits for the next owner. It counts while the key''s handover has the'
 ' same epoch and an empty label';
 SELECT pg_catalog.pg_extension_config_dump('fence_internal.history', ''); -- layer: dumped
--- Apart from the table protected, whose columns a session with the library of 0.2.0 still checks.
 CREATE TABLE fence_internal.protected_setting(
   relation regclass NOT NULL PRIMARY KEY,
   protected_as text NOT NULL,
@@ -612,7 +611,7 @@ COMMENT ON FUNCTION fence.oplog_metadata_upsert_many(text, jsonb, text) IS
 CREATE FUNCTION fence.fenced_append(namespace text, key text, epoch bigint, writer text, idx bigint, payload bytea)
 RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_append';
 COMMENT ON FUNCTION fence.fenced_append(text, text, bigint, text, bigint, bytea) IS
-'Stores one log entry at idx (0 to 2^63-1) and returns idx; a retry with the same idx, payload and epoch succeeds. The epoch and writer must own the key, both at the call and at commit, whatever the snapshot. Raises ZF001 for a stale epoch, ZF002 for another writer, ZF003 if the key has no owner, ZF004 for an epoch that was not claimed, and ZF013 if the idx is taken.';
+'Stores one log entry at idx (0 to 2^63-1) and returns idx; a retry with the same idx, payload and epoch succeeds, but its commit raises ZF013 if the transaction has also written rows of your tables. The epoch and writer must own the key, both at the call and at commit, whatever the snapshot. Raises ZF001 for a stale epoch, ZF002 for another writer, ZF003 if the key has no owner, ZF004 for an epoch that was not claimed, and ZF013 if the idx is taken.';
 
 -- The database's encoding is UTF8, and a text is stored like a bytea, so one C function serves both.
 CREATE FUNCTION fence.fenced_append_text(namespace text, key text, epoch bigint, writer text, idx bigint, payload text)
@@ -625,10 +624,10 @@ RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_append_many';
 COMMENT ON FUNCTION fence.fenced_append_many(text, text, bigint, text, bigint[], bytea[], bigint) IS
 'Stores a batch of log entries, all or none, and returns the number of new ones. Raises ZF013 unless the log ends at expected_last (-1 for an empty log, NULL to skip the check). Other errors are those of fenced_append.';
 
-CREATE FUNCTION fence.oplog_read(namespace text, key text, from_idx bigint DEFAULT 0, to_idx bigint DEFAULT NULL, max bigint DEFAULT 1000)
+CREATE FUNCTION fence.oplog_read(namespace text, key text, from_idx bigint DEFAULT 0, to_idx bigint DEFAULT NULL, max bigint DEFAULT NULL)
 RETURNS TABLE(idx bigint, epoch bigint, payload bytea) STABLE LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_read';
 COMMENT ON FUNCTION fence.oplog_read(text, text, bigint, bigint, bigint) IS
-'Returns up to max entries (1000 if NULL) from from_idx through to_idx (no upper bound if NULL), in ascending order. It reads the caller''s snapshot and does not lock or assert the key.';
+'Returns up to max entries (all if NULL) from from_idx through to_idx (no upper bound if NULL), in ascending order. It reads the caller''s snapshot and does not lock or assert the key.';
 
 CREATE FUNCTION fence.fence_check(namespace text, key text, epoch bigint, writer text)
 RETURNS boolean LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_check';
@@ -716,7 +715,7 @@ CREATE FUNCTION fence_internal.assignments()
 RETURNS TABLE(space text, shard integer, epoch bigint, executor text, writer text, address text, remaining_ms bigint, ownerless_ms bigint,
   revoke_ms bigint, next text, mark bigint, claimant_mark bigint) LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_assignments';
 COMMENT ON FUNCTION fence_internal.assignments() IS
-'Returns the shards of all spaces that the caller may read, with the lock tag hashes of each shard and its owner';
+'Returns the shards of all spaces that the caller may read; mark and claimant_mark are NULL';
 CREATE FUNCTION fence_internal.executors()
 RETURNS TABLE(space text, executor text, writer text, address text, remaining_ms bigint, shards bigint, revoking bigint, replacements bigint)
 LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_executors';
@@ -773,10 +772,10 @@ RETURNS boolean LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_publish';
 COMMENT ON FUNCTION fence.fenced_publish(text, text, bigint, text, text, text, bigint) IS
 'Moves the entries of a staged key to a key that has never had an entry, deletes the staged key, and returns true (also for a retry); it returns false if the target already has a log. The caller must own the target, and the staged key too if that has an owner. Raises ZF013 unless the staged log is exactly idx 1 to expected_last, ZF012 inside a transaction block, and the ownership errors of fenced_append.';
 
-CREATE FUNCTION fence.oplog_keys(namespace text, prefix text DEFAULT '', after text DEFAULT NULL, max bigint DEFAULT 1000)
+CREATE FUNCTION fence.oplog_keys(namespace text, prefix text DEFAULT '', after text DEFAULT NULL, max bigint DEFAULT NULL)
 RETURNS TABLE(key text) STABLE LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_keys';
 COMMENT ON FUNCTION fence.oplog_keys(text, text, text, bigint) IS
-'Returns up to max undeleted keys of the namespace (1000 if NULL) that start with prefix, in byte order, from the caller''s snapshot. To get the next page, pass the last key as after.';
+'Returns up to max undeleted keys of the namespace (all if NULL) that start with prefix, in byte order, from the caller''s snapshot. To get the next page, pass the last key as after.';
 -- Record locks by delegation: a holder has a key for a time, and what it protects is written under
 -- its token only. Times come and go as milliseconds of CLOCK_BOOTTIME of the machine.
 
@@ -835,12 +834,10 @@ RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_drain_status';
 COMMENT ON FUNCTION fence.membership_drain_status() IS
 'Reports whether this home can be removed, as {"complete", "waiting_for", "outstanding", "remaining_ms", "holders"}. waiting_for is "leaving" while the home still grants locks, "delegations" while some are held, "quarantine" while those of an earlier incarnation may be in use externally, and otherwise null. For administrators.';
 
--- No view uses it, but a dump of 0.1.0 grants it.
 CREATE FUNCTION fence_internal.delegations()
 RETURNS TABLE(scope text, key text, holder text, token text, remaining_ms bigint, recalled boolean, recovery boolean, held boolean,
   hash bigint, holder_hash bigint) LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_delegations';
-COMMENT ON FUNCTION fence_internal.delegations() IS
-'Returns the latest delegation of each key that the caller may read, whether it is held, and the lock tag hashes of the key and its holder';
+COMMENT ON FUNCTION fence_internal.delegations() IS 'Raises ZF012. It exists because dumps grant it.';
 
 CREATE FUNCTION fence_internal.home_state()
 RETURNS TABLE(epoch bigint, active boolean, sound boolean, counter bigint, highest bigint) LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_home_state';
@@ -899,13 +896,13 @@ CREATE FUNCTION fence.fence_lock(namespace text, key text, lease_ms bigint DEFAU
   wait_ms bigint DEFAULT 60000)
 RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_lock';
 COMMENT ON FUNCTION fence.fence_lock(text, text, bigint, bigint) IS
-'Takes and asserts a key until the transaction ends, waiting up to wait_ms (0 to 86400000) for it, and returns {"epoch", "writer", "last", "remaining_ms"}. A waiter evicts the transaction only after lease_ms (100 to 86400000), and only if it is idle. Raises ZF016 if the key is still taken, and ZF012 where fence_acquire does, above READ COMMITTED, or if the transaction has asserted the key without taking it.';
+'Takes and asserts a key until the transaction ends, waiting up to wait_ms (0 to 86400000) for it, and returns {"epoch", "writer", "last", "remaining_ms"}. A waiter evicts the transaction only after lease_ms (100 to 86400000), and only if it is idle. Raises ZF016 if the key is still taken, and ZF012 where fence_acquire does, in a lone SELECT outside a transaction block, above READ COMMITTED, or if the transaction has asserted the key without taking it.';
 
 -- At a C function's default cost, the planner could call it before a cheaper condition, and lock the keys of rows that the query rejects.
 CREATE FUNCTION fence.try_fence_lock(namespace text, key text, lease_ms bigint DEFAULT 30000)
 RETURNS boolean COST 100 LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_try_lock';
 COMMENT ON FUNCTION fence.try_fence_lock(text, text, bigint) IS
-'Takes and asserts a key like fence_lock and returns true, or returns false at once if another transaction has the key, a lease runs, or a caller waits for it. It evicts a holder that is past its lease_ms (100 to 86400000) and idle. If this transaction has already taken the key, it returns true and changes nothing. Raises the errors of fence_lock, except ZF016.';
+'Takes and asserts a key like fence_lock and returns true, or returns false at once if another transaction has the key, a lease runs, a caller waits for it, or the key has changed hands since the calling statement''s snapshot. It evicts a holder that is past its lease_ms (100 to 86400000) and idle. If this transaction has already taken the key, it returns true and changes nothing. Raises the errors of fence_lock, except ZF016.';
 
 CREATE FUNCTION fence.fence_renew(namespace text, key text, epoch bigint, writer text, lease_ms bigint DEFAULT 30000)
 RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_renew_lease';
@@ -924,7 +921,7 @@ COMMENT ON FUNCTION fence.fence_renew_many(jsonb, bigint) IS
 CREATE FUNCTION fence.fence_release(namespace text, key text, epoch bigint, writer text)
 RETURNS boolean LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_release_key';
 COMMENT ON FUNCTION fence.fence_release(text, text, bigint, text) IS
-'Releases the key when the transaction commits, and wakes the first waiter. Entries and values remain, and later writes under this epoch are refused. Returns false if the caller is not the owner.';
+'Releases the key when the transaction commits, and wakes the first waiter. Entries and values remain, and later writes under this epoch are refused. Only a release that returns true asserts the key. If the caller is not the owner, it returns false, or raises one of ZF001 to ZF004 if the transaction has written rows but asserted no key.';
 
 CREATE FUNCTION fence.fence_depose(namespace text, key text, epoch bigint DEFAULT NULL)
 RETURNS boolean LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_depose';
@@ -1213,6 +1210,62 @@ CREATE EVENT TRIGGER fence_partitions ON ddl_command_end WHEN TAG IN ('CREATE TA
 EXECUTE FUNCTION fence_internal.guard_partitions();
 ALTER EVENT TRIGGER fence_partitions ENABLE ALWAYS;
 COMMENT ON EVENT TRIGGER fence_partitions IS 'Makes new partitions of protected tables refuse TRUNCATE';
+-- An event trigger that is always on. It notices a table that takes the registered name of a
+-- protected one, as in a swap by two renames, so that the commit can check its protection.
+
+CREATE INDEX protected_name ON fence_internal.protected(protected_as COLLATE "C");
+
+CREATE FUNCTION fence_internal.note_taken_name(command pg_ddl_command, relation oid) RETURNS void
+STRICT LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_note_taken_name';
+COMMENT ON FUNCTION fence_internal.note_taken_name(pg_ddl_command, oid) IS
+'If the command gave the table its name, makes COMMIT raise ZF020 while the table has that name and is not protected';
+
+-- The name of a dropped table is free, because a tool that resets a database replays the migrations.
+-- Its OID may be another table's after a restore, so the trigger tells whether it still exists.
+CREATE FUNCTION fence_internal.guard_names() RETURNS event_trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off
+SET quote_all_identifiers = off SET enable_seqscan = off AS $$
+DECLARE
+  changed pg_catalog.record;
+  relation pg_catalog.oid;
+BEGIN
+  FOR changed IN
+    SELECT d.command, d.object_type, d.objid FROM pg_event_trigger_ddl_commands() AS d
+    WHERE d.object_type IN ('table', 'schema')
+  LOOP
+    FOR relation IN
+      SELECT c.oid
+      FROM (SELECT oid, relname, relnamespace FROM pg_class WHERE changed.object_type = 'table' AND oid = changed.objid
+        UNION ALL
+        SELECT oid, relname, relnamespace FROM pg_class
+        WHERE TG_TAG = 'ALTER SCHEMA' AND relnamespace = changed.objid AND relkind IN ('r', 'p')
+      ) AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace
+      WHERE (SELECT true FROM fence_internal.protected AS p
+        -- 0.4.0 stored needless quotes under quote_all_identifiers.
+        WHERE p.protected_as COLLATE "C" IN (format('%I.%I', n.nspname, c.relname),
+            format('"%s"."%s"', replace(n.nspname, '"', '""'), replace(c.relname, '"', '""')))
+          AND p.relation <> c.oid
+          AND (SELECT true FROM pg_trigger AS g WHERE g.tgrelid = p.relation AND g.tgname = 'fence_rows')
+        LIMIT 1)
+    LOOP
+      BEGIN
+        PERFORM fence_internal.note_taken_name(changed.command, relation);
+      EXCEPTION WHEN undefined_file THEN
+        RAISE WARNING 'could not check that table % is protected because Fence''s library is missing', relation::regclass
+          USING HINT = 'Reinstall the library, then run fence_doctor.';
+      END;
+    END LOOP;
+  END LOOP;
+END
+$$;
+COMMENT ON FUNCTION fence_internal.guard_names() IS
+'Event trigger function that notes the tables that take the registered name of a protected table';
+-- ALTER INDEX can rename a table too.
+CREATE EVENT TRIGGER fence_names ON ddl_command_end
+WHEN TAG IN ('CREATE TABLE', 'CREATE TABLE AS', 'SELECT INTO', 'ALTER TABLE', 'ALTER INDEX', 'CREATE SCHEMA', 'ALTER SCHEMA')
+EXECUTE FUNCTION fence_internal.guard_names();
+ALTER EVENT TRIGGER fence_names ENABLE ALWAYS;
+COMMENT ON EVENT TRIGGER fence_names IS 'Refuses to commit an unprotected table under the name of a protected one';
 -- The SQL edition includes the files of this folder too. ../../../doctor-checks.md lists who makes
 -- which check.
 
@@ -1817,17 +1870,15 @@ CREATE FOREIGN TABLE fence_internal.named_values(
 ) SERVER fence_records;
 COMMENT ON FOREIGN TABLE fence_internal.named_values IS 'Rows of fenced_values that the caller may read';
 
--- No view uses these three, but a dump of 0.1.0 grants them.
 CREATE FUNCTION fence_internal.entries(namespace text, key text)
 RETURNS TABLE(idx bigint, epoch bigint, payload bytea) STABLE LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_entries';
-COMMENT ON FUNCTION fence_internal.entries(text, text) IS 'Returns all entries of a key in ascending order';
+COMMENT ON FUNCTION fence_internal.entries(text, text) IS 'Raises ZF012. It exists because dumps grant it.';
 CREATE FUNCTION fence_internal.extent(namespace text, key text)
 RETURNS TABLE(first_idx bigint, last_idx bigint, length bigint) STABLE LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_extent';
-COMMENT ON FUNCTION fence_internal.extent(text, text) IS
-'Returns the first idx, the last idx (including trimmed entries) and the number of entries of a key''s log';
+COMMENT ON FUNCTION fence_internal.extent(text, text) IS 'Raises ZF012. It exists because dumps grant it.';
 CREATE FUNCTION fence_internal."values"(namespace text, key text)
 RETURNS TABLE(name text, epoch bigint, value bytea) STABLE LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_values';
-COMMENT ON FUNCTION fence_internal."values"(text, text) IS 'Returns the named values of a key';
+COMMENT ON FUNCTION fence_internal."values"(text, text) IS 'Raises ZF012. It exists because dumps grant it.';
 
 CREATE VIEW fence.oplog_metadata AS
 SELECT namespace, key, epoch, writer FROM fence_internal.records WHERE NOT deleted AND writer IS NOT NULL;
@@ -3088,7 +3139,8 @@ COMMENT ON VIEW fence.fence_stat IS
 -- administrators.
 --
 --   access      which grant includes it: 'read' (readers and writers) or 'write' (writers)
---   overloaded  it also takes integers and UUIDs as its key and writer (overloads.sql)
+--   overloaded  it also takes integers and UUIDs as its key, writer, executor and shard
+--               (overloads.sql)
 --   routed      Citus runs it on the node of its key (distribution.sql)
 CREATE FUNCTION fence_internal.traits()
 RETURNS TABLE(name name, access text, overloaded boolean, routed boolean)
@@ -3140,17 +3192,17 @@ BEGIN ATOMIC
     ('fence_assert',               'write', true,  false),
     ('fence_assert_many',          'write', true,  false),
     ('fence_assert_keys',          'write', true,  false),
-    ('fence_assert_shard',         'write', false, false),
+    ('fence_assert_shard',         'write', true,  false),
     ('fence_key',                  'read',  false, false),
     ('fence_protected',            'read',  false, false),
     ('fence_protected_settings',   'read',  false, false),
     -- Shards
-    ('executor_register',          'write', false, false),
-    ('executor_renew',             'write', false, false),
-    ('executor_deregister',        'write', false, false),
-    ('shard_release',              'write', false, false),
+    ('executor_register',          'write', true,  false),
+    ('executor_renew',             'write', true,  false),
+    ('executor_deregister',        'write', true,  false),
+    ('shard_release',              'write', true,  false),
     ('shard_rebalance',            'write', false, false),
-    ('shard_of',                   'read',  false, false),
+    ('shard_of',                   'read',  true,  false),
     ('fence_shard',                'read',  true,  false),
     ('shard_assignments',          'read',  false, false),
     ('executors',                  'read',  false, false),
@@ -3164,7 +3216,7 @@ BEGIN ATOMIC
     ('delegation_assert',          'write', true,  false),
     ('delegation_accept',          'write', true,  false),
     ('delegation_pending',         'write', true,  false),
-    ('home_of',                    'read',  false, false),
+    ('home_of',                    'read',  true,  false),
     ('membership_current',         'read',  false, false),
     ('delegations',                'read',  false, false),
     ('delegation_waiters',         'read',  false, false),
@@ -3176,7 +3228,7 @@ BEGIN ATOMIC
     ('fence_namespaces',           'read',  false, false),
     ('fence_refusals',             'read',  false, false),
     ('fence_stat',                 'read',  false, false),
-    -- Internal functions behind views
+    -- Internal functions that views call, or that dumps grant
     ('may_read',                   'read',  false, false),
     ('assignments',                'read',  false, false),
     ('entries',                    'read',  false, false),
@@ -3450,7 +3502,7 @@ COMMENT ON VIEW fence.fence_grants IS
 ' Superusers and the extension''s owner always may, and only they can read this view.';
 -- Replication tools such as pglogical need a primary key on every table. Before 0.6.0, the table
 -- access and the SQL edition's warned had none. An upgrade adds them only if that disturbs no
--- session (migrations/pg/add-primary-keys.sql), so all other code must also work without them.
+-- session (migrations/portable/add-primary-keys.sql), so all other code must work without them.
 
 CREATE FUNCTION fence_internal.keyless_tables() RETURNS SETOF regclass STABLE LANGUAGE sql
 SET search_path = pg_catalog, pg_temp AS $$
@@ -3554,6 +3606,7 @@ BEGIN ATOMIC
     format('CREATE EVENT TRIGGER %1$s ON ddl_command_end WHEN TAG IN (%2$s) EXECUTE FUNCTION fence_internal.%3$s();'
       ' ALTER EVENT TRIGGER %1$s ENABLE ALWAYS; ALTER EXTENSION fence ADD EVENT TRIGGER %1$s', g.name, g.tags, g.function)
   FROM (VALUES
+    ('fence_names', '''CREATE TABLE'', ''CREATE TABLE AS'', ''SELECT INTO'', ''ALTER TABLE'', ''ALTER INDEX'', ''CREATE SCHEMA'', ''ALTER SCHEMA''', 'guard_names', 'an unprotected table can take the name of a protected one'),
     ('fence_partitions', '''CREATE TABLE'', ''ALTER TABLE'', ''CREATE SCHEMA''', 'guard_partitions', 'new partitions of protected tables can be truncated (run fence_doctor again after the repair)'),
     ('fence_triggers', '''CREATE TRIGGER'', ''CREATE RULE''', 'guard_triggers', 'any role with the TRIGGER privilege can replace fence_truncate')
   ) AS g(name, tags, function, harm)
@@ -3567,7 +3620,7 @@ BEGIN ATOMIC
   UNION ALL
   SELECT 'event_trigger_weak', format('event trigger %s', t.evtname), NULL, format('ALTER EVENT TRIGGER %I ENABLE ALWAYS', t.evtname)
   FROM pg_catalog.pg_event_trigger AS t
-  WHERE t.evtname IN ('fence_partitions', 'fence_triggers', 'fence_guard_ddl', 'fence_guard_detach', 'fence_guard_drop', 'fence_guard_rewrite') AND t.evtenabled <> 'A';
+  WHERE t.evtname IN ('fence_names', 'fence_partitions', 'fence_triggers', 'fence_guard_ddl', 'fence_guard_detach', 'fence_guard_drop', 'fence_guard_rewrite') AND t.evtenabled <> 'A';
 END;
 COMMENT ON FUNCTION fence_internal.extension_faults() IS
 'Returns fence_doctor findings about the extension''s dump settings and event triggers';
@@ -3868,10 +3921,11 @@ BEGIN
 END
 $$;
 
--- Drivers send integers and UUIDs with their types, and PostgreSQL casts neither to text. Each
--- function that traits.sql marks gets an overload for every other type of its key and writer. The
--- planner inlines it. An untyped argument still resolves to text, which is the preferred string
--- type. An upgrade runs this again, and creates only the missing overloads.
+-- Drivers send integers and UUIDs with their types, and PostgreSQL casts neither to text, nor a
+-- bigint to an integer. Each function that traits.sql marks gets an overload for every other type
+-- of its key, writer, executor and shard. The planner inlines it. An untyped argument still
+-- resolves to text, which is the preferred string type. An upgrade runs this again, and creates
+-- only the overloads that are missing or whose defaults have changed.
 DO $$
 DECLARE
   one pg_catalog.record;
@@ -3886,23 +3940,24 @@ BEGIN
         FROM unnest(p.proargtypes::oid[]) WITH ORDINALITY AS t(type, place)) AS call
     FROM fence_internal.traits() AS f
     JOIN pg_proc AS p ON p.proname = f.name,
-      LATERAL (SELECT DISTINCT regexp_replace(
-          regexp_replace(regexp_replace(pg_get_function_arguments(p.oid), E'\\m(key|keys) text\\M',
-          E'\\1 ' || k.type),
+      LATERAL (SELECT DISTINCT regexp_replace(regexp_replace(regexp_replace(
+          regexp_replace(pg_get_function_arguments(p.oid), k.pattern, k.replacement),
           E'\\m(writer|holder) text\\M', E'\\1 ' || w.type),
-          -- No array type is preferred, so an untyped array would be ambiguous. The namespace
-          -- decides.
-          '^namespace text(, keys (bigint|uuid))',
-          E'namespace character varying\\1')
-        FROM unnest('{text,bigint,uuid}'::text[]) AS k(type),
+          -- Neither an array type nor an integer type is preferred, so an untyped argument would be
+          -- ambiguous. The first argument decides.
+          '^namespace text(, keys (bigint|uuid))', E'namespace character varying\\1'),
+          '^space text(, shard bigint)', E'space character varying\\1')
+        FROM (VALUES ('^', ''),
+            (E'\\m(key|keys) text\\M|\\m(shard) integer\\M', E'\\1\\2 bigint'),
+            (E'\\m(key|keys|executor) text\\M', E'\\1 uuid')) AS k(pattern, replacement),
           unnest('{text,uuid}'::text[]) AS w(type)) AS a(arguments)
     WHERE f.overloaded AND p.pronamespace = 'fence'::regnamespace
       AND a.arguments NOT IN (
         SELECT pg_get_function_arguments(made.oid) FROM pg_proc AS made
         WHERE (made.proname, made.pronamespace) = (p.proname, p.pronamespace))
   LOOP
-    EXECUTE format('CREATE FUNCTION fence.%I(%s) RETURNS %s %s LANGUAGE sql BEGIN ATOMIC SELECT %s'
-        ' fence.%1$I(%6$s); END',
+    EXECUTE format('CREATE OR REPLACE FUNCTION fence.%I(%s) RETURNS %s %s LANGUAGE sql'
+        ' BEGIN ATOMIC SELECT %s fence.%1$I(%6$s); END',
       one.proname, one.arguments, one.result,
       CASE one.provolatile WHEN 'i' THEN 'IMMUTABLE PARALLEL SAFE' WHEN 's' THEN 'STABLE' END,
       CASE WHEN one.proretset THEN '* FROM' END, one.call);
