@@ -5588,11 +5588,11 @@ BEGIN
     fence_internal.checked(name, 255, ARRAY['ZF010', 'out_of_range: value name %7$s',
       'pass UTF-8 text of 1 to 255 bytes without NUL'], me.ns, me.key), NULL);
 END $$;
--- oplog_read and oplog_keys. Each is a wrapper and a body, as callers.sql describes.
+-- oplog_read, oplog_keys and oplog_trimmed. Each is a wrapper and a body, as callers.sql describes.
 --
--- They are STABLE, so their snapshot is older than their table locks. REPACK (CONCURRENTLY) gives a
--- table a new file whose rows no older snapshot sees. So an empty result is read again if that has
--- happened, through a VOLATILE function, which takes a new snapshot.
+-- The first two are STABLE, so their snapshot is older than their table locks. REPACK
+-- (CONCURRENTLY) gives a table a new file whose rows no older snapshot sees. So an empty result is
+-- read again if that has happened, through a VOLATILE function, which takes a new snapshot.
 
 -- No plan outlives the server, so this is IMMUTABLE, and before 19 the planner removes the check.
 CREATE OR REPLACE FUNCTION fence_internal.has_repack() RETURNS boolean IMMUTABLE LANGUAGE sql
@@ -5709,6 +5709,24 @@ RETURNS TABLE(key text) STABLE LANGUAGE sql
 BEGIN ATOMIC
   SELECT * FROM fence_internal.read_keys(current_user, namespace, prefix, after, max);
 END;
+
+-- It is VOLATILE, so its snapshot is not older than one with which oplog_read has read again.
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE OR REPLACE FUNCTION fence_internal.read_trimmed(invoker fence_internal.invoker,
+  namespace text,
+  key text)
+RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := fence_internal.arguments(namespace, key);
+BEGIN
+  PERFORM fence_internal.require_call(invoker, 'fence.oplog_trimmed(text, text)'),
+    fence_internal.admit_reader(invoker, me.ns);
+  RETURN (SELECT nullif(l.trimmed, -1) FROM fence_internal.log AS l
+    WHERE (l.namespace, l.key) = (me.ns, me.key));
+END $$;
+
+CREATE OR REPLACE FUNCTION fence.oplog_trimmed(namespace text, key text) RETURNS bigint LANGUAGE sql
+RETURN fence_internal.read_trimmed(current_user, namespace, key);
 -- Scheduled jobs. These are the rules of core/lease/job.cc.
 
 -- NULL unless the text is a 64-bit decimal integer.
@@ -5896,7 +5914,7 @@ DECLARE
   words pg_catalog.text[] := array_remove(string_to_array(steps COLLATE "C", ' '), '');
 BEGIN
   PERFORM fence_internal.refuse(ARRAY['ZF010', 'out_of_range: steps is not valid',
-    'pass results of fence_step, or the word failed, joined with spaces'], me.ns,
+    'pass an empty text to mark the run, or the word failed to ask whether it is marked'], me.ns,
     me.key) FROM unnest(words) AS w(word)
   WHERE w.word COLLATE "C" !~ '^(failed|((0|[1-9][0-9]{0,17})[.]){2}(0|[1-9][0-9]{0,17}))$';
   RETURN words;
@@ -5920,6 +5938,7 @@ EXCEPTION WHEN invalid_parameter_value THEN  -- no transaction has that ID yet
   RETURN 'lost';
 END $$;
 
+-- Only the clients of 0.10.0 call fence_step. Remove it in the release after 0.11.0.
 CREATE OR REPLACE FUNCTION fence.fence_step(namespace text, key text, epoch bigint, writer text,
   steps text DEFAULT NULL)
 RETURNS text SECURITY DEFINER LANGUAGE plpgsql AS $$
@@ -7759,6 +7778,7 @@ BEGIN ATOMIC
     ('fence_evict',                'write', true,  true),
     ('fence_check',                'read',  true,  true),
     ('oplog_read',                 'read',  true,  true),
+    ('oplog_trimmed',              'read',  true,  true),
     ('oplog_keys',                 'read',  false, false),
     ('oplog_metadata',             'read',  false, false),
     ('oplog_entries',              'read',  false, false),
@@ -8064,6 +8084,7 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.table_fault(regclass)',
     'fence_internal.read_log(fence_internal.invoker, text, text, bigint, bigint, bigint)',
     'fence_internal.read_keys(fence_internal.invoker, text, text, text, bigint)',
+    'fence_internal.read_trimmed(fence_internal.invoker, text, text)',
     'fence_internal.plain(text, integer)',
     'fence_internal.refuse(text[], text, text, jsonb)',
     'fence_internal.require(boolean, text[], text, text, bigint)',
@@ -9917,14 +9938,13 @@ COMMENT ON FUNCTION fence.fence_once(text, text, text, bigint, bigint, bigint, t
   ' with the stored "tick", after resigning the writer. Raises ZF010 without a tick or an'
   ' interval, and ZF012 for a stored mark that is no integer or a stored tick that is far ahead.';
 COMMENT ON FUNCTION fence.fence_step(text, text, bigint, text, text) IS
-'Asserts the key like fence_assert. Returns a step for fence_finish that names this transaction'
-  ' and savepoint, followed by those of the given steps that are open in other transactions.'
-  ' Raises ZF010 for malformed steps.';
+'Deprecated: only the clients of 0.10.0 call it, and the release after 0.11.0 removes it. Use'
+  ' fence_assert.';
 COMMENT ON FUNCTION fence.fence_finish(text, text, bigint, text, text, text) IS
-'Asserts the key, marks a run of fence_once as done in this transaction, and returns true. Given'
-  ' steps, it returns true at once if this epoch has marked the run, and false, without writing,'
-  ' unless each step has committed or is part of this transaction. Raises ZF010 for a malformed'
-  ' run or steps, and one of ZF001 to ZF004 if the epoch and writer do not own the key.';
+'Asserts the key, marks a run of fence_once as done in this transaction, and returns true. With'
+  ' steps '''' or ''failed'', it returns true at once if this epoch has marked the run; otherwise'
+  ' '''' marks it, and ''failed'' returns false without writing. Raises ZF010 for a malformed run'
+  ' or steps, and one of ZF001 to ZF004 if the epoch and writer do not own the key.';
 COMMENT ON FUNCTION fence.fence_acquire(text, text, bigint, bigint) IS
 'Takes a key for lease_ms (0, or 100 to 86400000), waiting up to wait_ms (0 to 86400000) for'
   ' another owner''s lease to end, and returns {"epoch", "writer", "last", "remaining_ms"}. Inside'
@@ -10019,6 +10039,10 @@ COMMENT ON FUNCTION fence.fenced_append_many(text, text, bigint, text, bigint[],
 COMMENT ON FUNCTION fence.oplog_read(text, text, bigint, bigint, bigint) IS
 'Returns up to max entries (all if NULL) from from_idx through to_idx (no upper bound if NULL), in'
   ' ascending order. It reads the caller''s snapshot and does not lock or assert the key.';
+COMMENT ON FUNCTION fence.oplog_trimmed(text, text) IS
+'Returns the highest trimmed idx of a key''s log, or NULL if the log has not been trimmed or the'
+  ' key does not exist. Call it after oplog_read, which has missed no entry if its from_idx is'
+  ' above the result. It does not lock or assert the key.';
 COMMENT ON FUNCTION fence.fence_check(text, text, bigint, text) IS
 'Returns true if the epoch and writer own the key in the latest committed state, and otherwise'
   ' raises the ownership errors of fenced_append. It does not assert the key or mark the'

@@ -82,6 +82,7 @@ READS = [
          label="fence_holders"),
     call("SELECT * FROM oplog_read('n', 'k', 5, NULL, 10)", label="oplog_read"),
     call("SELECT * FROM oplog_keys('n', 'key', 'key1', 10)", label="oplog_keys"),
+    call("oplog_trimmed('n', 'k')"),
     call(f"SELECT * FROM delegation_pending({W})", label="delegation_pending"),
     call(f"fence_check({OWNER})"), call("shard_of('s', 'k')"), call("home_of('n', 'k')"),
     call("membership_current()"), call("fence_capabilities()", engine="pg"),

@@ -47,6 +47,7 @@ enum class Layer {
   logs_overtaken,      // SQLite: between appends in autocommit, with any other commit
   wal_left,            // SQLite: the journal mode is asked again once the WAL is closed
   schema_moved,        // SQLite: protected tables are compared again when the schema has changed
+  loan_hook,           // SQLite: nothing commits after a lent transaction has ended
   commit_check,        // PostgreSQL: ownership is judged again when the transaction commits
   bare_check,          // PostgreSQL: a call alone in its transaction is judged at its end
   prepare_check,       // PostgreSQL: a transaction with fenced writes is not prepared

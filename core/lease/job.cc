@@ -18,8 +18,9 @@ const Reason bad_waited_ms = {Code::out_of_range, "waited_ms must be a non-negat
                               "pass the milliseconds since the first poll for this run"};
 const Reason bad_run = {Code::out_of_range, "run is not valid",
                         "pass the member run of the result of fence_once"};
-const Reason bad_steps = {Code::out_of_range, "steps is not valid",
-                          "pass results of fence_step, or the word failed, joined with spaces"};
+const Reason bad_steps = {
+    Code::out_of_range, "steps is not valid",
+    "pass an empty text to mark the run, or the word failed to ask whether it is marked"};
 }  // namespace reasons
 
 namespace {

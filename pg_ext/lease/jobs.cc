@@ -144,6 +144,7 @@ FENCE_FUNCTION(fence_pg_once) {
   PG_RETURN_DATUM(json.as_jsonb());
 }
 
+// Only the clients of 0.10.0 call fence_step. Remove it in the release after 0.11.0.
 // (namespace, key, epoch, writer, steps)
 FENCE_FUNCTION(fence_pg_step) {
   check_not_doomed();

@@ -101,6 +101,43 @@ FENCE_FUNCTION(fence_pg_read) {
   return 0;
 }
 
+// oplog_trimmed: up to where a log is trimmed.
+
+namespace {
+
+// Returns -1 if the log is not trimmed. It reads where oplog_read does.
+int64_t read_trimmed(const RecordName& name) {
+  Reach reach;
+  if (relations().record.spread == Spread::nodes) {
+    add_reach(relations().record, &name, &reach);
+  }
+  if (reach.nodes == NIL) {
+    return view_log(name, read_record_in_snapshot(name)).trimmed;
+  }
+  TupleDesc columns = CreateTemplateTupleDesc(1);
+  TupleDescInitEntry(columns, 1, "trimmed", INT8OID, -1, 0);
+  NodeRows others;
+  others.read(reach.nodes,
+              psprintf("SELECT fence.oplog_trimmed(%s, %s)", literal(name.ns), literal(name.key)),
+              columns, CurrentMemoryContext);
+  Datum trimmed = 0;
+  bool is_null = false;
+  return others.next(&trimmed, &is_null) && !is_null ? DatumGetInt64(trimmed) : -1;
+}
+
+}  // namespace
+
+// (namespace, key)
+FENCE_FUNCTION(fence_pg_trimmed) {
+  const RecordName name = Arguments(fcinfo).record_name();
+  check_may_read(name.ns);
+  const int64_t trimmed = read_trimmed(name);
+  if (trimmed < 0) {
+    PG_RETURN_NULL();
+  }
+  PG_RETURN_INT64(trimmed);
+}
+
 // oplog_keys: the keys of a namespace, in byte order.
 
 namespace {

@@ -41,8 +41,7 @@ NEEDS_EXTENSION = {
 }
 # The files that need ALTER EXTENSION fence UPDATE, each with what the last release's schema lacks.
 NEEDS_UPDATE = {
-    "read_all": "NULL as the default of max",
-    "shards_types": "the overloads of the shard calls",
+    "trimmed": "oplog_trimmed",
 }
 EXCLUDED = {"sql": NEEDS_EXTENSION, "sql_pinned": NEEDS_EXTENSION, "not_upgraded": NEEDS_UPDATE}
 

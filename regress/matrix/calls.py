@@ -124,6 +124,9 @@ LOGS = {
     "remove": Call(f"fenced_remove({OWNER}, 'name' || $1)", TRUE, CLAIM, PUT),
     "trim": Call(f"fenced_drop_prefix({OWNER}, $1)", "1", CLAIM, APPEND,
                  "last_idx - length FROM oplog_status WHERE namespace = $ns"),
+    "trimmed": Call("oplog_trimmed($ns, 'k' || $1)", "$1",
+                    each=f"{CLAIM_EACH}; SELECT fenced_append({EACH_OWNER}, $1, 'p');"
+                         f" SELECT fenced_drop_prefix({EACH_OWNER}, $1)"),
     "delete": Call(f"fenced_delete({EACH_OWNER})", "1", stored=DELETED,
                    each=f"{CLAIM_EACH}; SELECT fenced_append({EACH_OWNER}, 1, 'p')"),
     "publish": Call(f"fenced_publish({EACH_OWNER}, $ns, 's' || $1, 1)", TRUE, needs=ALONE,

@@ -4,7 +4,8 @@ from scene import Background, owner, wait_until
 from sql_edition import LACKED
 
 EDITION = "sql"
-READS = ["fence_check({owner})", "oplog_read('n', {key})", "oplog_keys('n')"]
+READS = ["fence_check({owner})", "oplog_read('n', {key})", "oplog_keys('n')",
+         "oplog_trimmed('n', {key})"]
 WRITES = ["fence_acquire('n', {key})", "try_fence_acquire('n', {key})", "fence_renew({owner})",
           "fence_release({owner})", "oplog_metadata_upsert({owner})",
           "try_oplog_metadata_upsert({owner})",

@@ -4,7 +4,8 @@ import pytest
 from replica import Replica
 
 EDITION = "sql"
-READ = "PERFORM fence.oplog_read('n', {key}), fence.oplog_keys('n')"
+READ = ("PERFORM fence.oplog_read('n', {key}), fence.oplog_keys('n'),"
+        " fence.oplog_trimmed('n', {key})")
 APPEND = "PERFORM fence.fenced_append({owner}, 2, 'p')"
 
 
@@ -34,8 +35,10 @@ def test_a_view_reads_what_both_roles_may(scene, code_reads, session_reads, in_f
 
 @pytest.mark.parametrize("function, call", [
     ("oplog_keys", "read_keys(current_user, 'n', '', NULL, 1)"),
+    ("oplog_trimmed(text, text)", "read_trimmed(current_user, 'n', {key})"),
     ("try_fence_lock(text, text, bigint)",
-     "try_for_transaction(current_user, 'n', {key}, 60000, now(), NULL)")], ids=["read", "try"])
+     "try_for_transaction(current_user, 'n', {key}, 60000, now(), NULL)")],
+    ids=["read", "trimmed", "try"])
 def test_a_body_needs_execute_on_its_released_function(scene, function, call):
     role, session = scene.writer_role("n")
     body = f"SELECT fence_internal.{call}"

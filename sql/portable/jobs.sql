@@ -186,6 +186,7 @@ EXCEPTION WHEN invalid_parameter_value THEN  -- no transaction has that ID yet
   RETURN 'lost';
 END $$;
 
+-- Only the clients of 0.10.0 call fence_step. Remove it in the release after 0.11.0.
 CREATE FUNCTION fence.fence_step(namespace text, key text, epoch bigint, writer text,
   steps text DEFAULT NULL)
 RETURNS text SECURITY DEFINER LANGUAGE plpgsql AS $$

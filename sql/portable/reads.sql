@@ -1,8 +1,8 @@
--- oplog_read and oplog_keys. Each is a wrapper and a body, as callers.sql describes.
+-- oplog_read, oplog_keys and oplog_trimmed. Each is a wrapper and a body, as callers.sql describes.
 --
--- They are STABLE, so their snapshot is older than their table locks. REPACK (CONCURRENTLY) gives a
--- table a new file whose rows no older snapshot sees. So an empty result is read again if that has
--- happened, through a VOLATILE function, which takes a new snapshot.
+-- The first two are STABLE, so their snapshot is older than their table locks. REPACK
+-- (CONCURRENTLY) gives a table a new file whose rows no older snapshot sees. So an empty result is
+-- read again if that has happened, through a VOLATILE function, which takes a new snapshot.
 
 -- No plan outlives the server, so this is IMMUTABLE, and before 19 the planner removes the check.
 CREATE FUNCTION fence_internal.has_repack() RETURNS boolean IMMUTABLE LANGUAGE sql
@@ -106,3 +106,20 @@ RETURNS TABLE(key text) STABLE LANGUAGE sql
 BEGIN ATOMIC
   SELECT * FROM fence_internal.read_keys(current_user, namespace, prefix, after, max);
 END;
+
+-- It is VOLATILE, so its snapshot is not older than one with which oplog_read has read again.
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE FUNCTION fence_internal.read_trimmed(invoker fence_internal.invoker, namespace text,
+  key text)
+RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  me fence_internal.claimant := fence_internal.arguments(namespace, key);
+BEGIN
+  PERFORM fence_internal.require_call(invoker, 'fence.oplog_trimmed(text, text)'),
+    fence_internal.admit_reader(invoker, me.ns);
+  RETURN (SELECT nullif(l.trimmed, -1) FROM fence_internal.log AS l
+    WHERE (l.namespace, l.key) = (me.ns, me.key));
+END $$;
+
+CREATE FUNCTION fence.oplog_trimmed(namespace text, key text) RETURNS bigint LANGUAGE sql
+RETURN fence_internal.read_trimmed(current_user, namespace, key);

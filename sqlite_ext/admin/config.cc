@@ -1,4 +1,4 @@
-// fence_config(name) and fence_config(name, value): three settings of this
+// fence_config(name) and fence_config(name, value): four settings of this
 // connection, and those that are kept in the file.
 #include <cstring>
 
@@ -76,11 +76,23 @@ bool set_min_generation(Connection* connection, const int64_t* value, int64_t* n
   return true;
 }
 
+bool set_lent(Connection* connection, const int64_t* value, int64_t* now,
+              Failure* failure) noexcept {
+  Loan& loan = connection->loan;
+  if (value != nullptr && !loan.begin(connection, failure)) {
+    return false;
+  }
+  *now = loan.is_open() || loan.refuses_commits() ? 1 : 0;
+  return true;
+}
+
 // Refuses what is not a number in the setting's range.
 bool read_value(sqlite3_value* given, std::string_view name, int64_t* value,
                 Failure* failure) noexcept {
-  static constexpr SettingRule of_connection[] = {
-      {"authorizer", 0, 0, 1}, {"defensive", 1, 0, 1}, {"min_generation", 0, 0, greatest_number}};
+  static constexpr SettingRule of_connection[] = {{"authorizer", 0, 0, 1},
+                                                  {"defensive", 1, 0, 1},
+                                                  {"lent", 0, 1, 1},
+                                                  {"min_generation", 0, 0, greatest_number}};
   const SettingRule* rule = find_setting(name);
   for (const SettingRule& one : of_connection) {
     rule = name == one.name ? &one : rule;
@@ -109,6 +121,9 @@ bool configure(Connection* connection, std::string_view name, const int64_t* val
   if (is_authorizer || name == "defensive") {
     return is_authorizer ? switch_slot(connection, value, now)
                          : switch_defensive(connection, value, now);
+  }
+  if (name == "lent") {
+    return set_lent(connection, value, now, failure);
   }
   if (name == "min_generation") {
     return set_min_generation(connection, value, now);

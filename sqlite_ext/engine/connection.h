@@ -17,6 +17,7 @@
 #include "sqlite_ext/engine/statements.h"
 #include "sqlite_ext/protect/protected_tables.h"
 #include "sqlite_ext/txn/application_writes.h"
+#include "sqlite_ext/txn/loan.h"
 #include "sqlite_ext/txn/transaction.h"
 
 namespace fence {
@@ -62,6 +63,7 @@ struct Connection {
   ProtectedTables protected_tables;
   Transaction transaction;
   ApplicationWrites writes;
+  Loan loan;
   bool transaction_table_tried = false;
   bool own_transaction = false;  // between begin_own and end_own
   RecentWriters writers;

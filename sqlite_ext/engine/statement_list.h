@@ -93,6 +93,9 @@ FENCE_STATEMENT(entry_rowid,
     "SELECT rowid FROM main.fence_oplog_v1 WHERE namespace = +?1 AND key = +?2 AND idx = +?3")
 FENCE_STATEMENT(last_idx,
     "SELECT max(idx) FROM main.fence_oplog_v1 WHERE namespace = +?1 AND key = +?2")
+FENCE_STATEMENT(trimmed_idx,
+    "SELECT trimmed FROM main.fence_meta_v1"
+    " WHERE namespace = +?1 AND key = +?2 AND deleted_at IS NULL AND trimmed <> -1")
 FENCE_STATEMENT(read_value,
     "SELECT epoch, writer, value, seal FROM main.fence_value_v1"
     " WHERE namespace = +?1 AND key = +?2 AND name = +?3")

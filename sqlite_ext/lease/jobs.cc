@@ -235,6 +235,7 @@ void fence_once(sqlite3_context* context, int count, sqlite3_value** values) {
   json.finish();
 }
 
+// Only the clients of 0.10.0 call fence_step. Remove it in the release after 0.11.0.
 // (namespace, key, epoch, writer[, steps]). No other transaction is open, so no step is returned.
 void fence_step(sqlite3_context* context, int count, sqlite3_value** values) {
   Connection* connection = connection_of(context);

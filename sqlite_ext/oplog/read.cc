@@ -210,6 +210,50 @@ int register_read_table(Connection* connection) noexcept {
   return rc == SQLITE_OK ? register_module<ReadTable>(connection, "oplog_read") : rc;
 }
 
+// oplog_trimmed(namespace, key): the highest trimmed idx, or NULL.
+
+namespace {
+
+bool read_trimmed(Connection* connection, const LogName& name, Maybe<int64_t>* trimmed,
+                  Failure* failure) noexcept {
+  Use use(connection, Sql::trimmed_idx);
+  if (use.ready()) {
+    bind_field(use.get(), 1, text_field(name.ns));
+    bind_field(use.get(), 2, text_field(name.key));
+  }
+  if (use.step()) {
+    int64_t idx = 0;
+    if (!read_integer(use.get(), 0, &idx) || idx < 0) {
+      failure->refuse(reasons::corrupt_record);
+      return false;
+    }
+    *trimmed = idx;
+  } else if (use.rc() != SQLITE_OK) {
+    refuse_unreadable(connection, use.rc(), failure);
+    return false;
+  }
+  return true;
+}
+
+}  // namespace
+
+void oplog_trimmed(sqlite3_context* context, int, sqlite3_value** values) {
+  Connection* connection = connection_of(context);
+  LogName name;
+  Maybe<int64_t> trimmed;
+  Failure failure;
+  const CallScope scope(connection, &failure, WhenDoomed::answered, Intent::asks);
+  if (!scope.entered() || !read_name(values[0], reasons::bad_namespace, &name.ns, &failure) ||
+      !read_key(values[1], connection->key_digits, &name.key, &failure) ||
+      !check_installed(connection, &failure) ||
+      !read_trimmed(connection, name, &trimmed, &failure)) {
+    failure.name_key(name.ns, name.key);
+    failure.raise(context);
+  } else if (trimmed.known) {
+    sqlite3_result_int64(context, trimmed.value);
+  }
+}
+
 // oplog_keys(namespace, prefix, after, max): the keys that live, in the order of
 // their bytes.
 

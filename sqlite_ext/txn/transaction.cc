@@ -104,7 +104,7 @@ struct TransactionTable : VirtualTable {
 
   static bool may_drop(Connection* connection, sqlite3_vtab* table) noexcept {
     Transaction& transaction = connection->transaction;
-    const bool judges = transaction.doomed || transaction.durable ||
+    const bool judges = transaction.doomed || transaction.durable || connection->loan.is_open() ||
                         transaction.locks.size() + transaction.resent.size() > 0;
     if (!judges || !layer(Layer::tx_destroy)) {
       // SQLite forgets a dropped table without a word about its transaction.
@@ -175,6 +175,7 @@ struct TransactionTable : VirtualTable {
     connection->transaction.clear();
     connection->protected_tables.end_transaction(rolled_back);
     connection->lock_watch.end_transaction();
+    connection->loan.end_transaction(connection->db);
     return SQLITE_OK;
   }
 
@@ -196,6 +197,7 @@ struct TransactionTable : VirtualTable {
       transaction.level = level;
     }
     connection->writes.lower_to(transaction.level);
+    connection->loan.lower_to(transaction.level);
     for_each_stack(&transaction, [&](AssertedKeys* stack) { stack->lower_to(transaction.level); });
     return SQLITE_OK;
   }
@@ -209,6 +211,7 @@ struct TransactionTable : VirtualTable {
     connection->writes.update(connection);
     connection->writes.forget_above(number);
     transaction.level = number + 1;  // SQLite drops the later savepoints without xRelease
+    connection->loan.lower_to(transaction.level);
     for_each_stack(&transaction, [&](AssertedKeys* stack) { stack->forget_above(number); });
     if (number < 0 || transaction.doomed_claim > transaction.claims.size()) {
       transaction.doomed = false;

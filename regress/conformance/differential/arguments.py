@@ -55,6 +55,7 @@ CALLS = {
     **{f"row_{word}": ([], "rows") for word in ("insert", "ignore", "upsert", "replace", "update",
                                                 "update_replace", "delete")},
     "oplog_read": (["name", "key", "bound", "bound", "bound"], "read"),
+    "oplog_trimmed": (["name", "key"], "read"),
     "oplog_keys": (["name", "text", "text", "bound"], "read"),
     **{view: ([], "read") for view in VIEWS},
 }

@@ -152,6 +152,7 @@ class Run:
             for namespace in NAMESPACES:
                 for key in KEYS:
                     self.compare(["oplog_read", namespace, key])
+                    self.compare(["oplog_trimmed", namespace, key])
 
     def show(self, step, expected, answers):
         lines = [f"{side.name}: {said.sql_of(step, side.name)};" for side in self.sides]

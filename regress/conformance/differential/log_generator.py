@@ -129,6 +129,9 @@ class LogCalls:
         publish = ["fenced_publish", *target, last, writer, *staged, count]
         return [*plan, publish, publish, [*publish[:-1], count + 1]]
 
+    def oplog_trimmed(self):
+        return [*self.where()]
+
     def oplog_read(self):
         return [*self.where(), *self.pick(
             [], [self.small()], [0, self.small()], [1, None, self.pick(0, 1, 2, None)],

@@ -332,6 +332,10 @@ class Model:
         first, end = from_idx or 0, MAX if to_idx is None else to_idx
         return [(idx, *entries[idx]) for idx in sorted(entries) if first <= idx <= end][:at_most]
 
+    def oplog_trimmed(self, where):
+        mark = self.key(where).mark
+        return mark if mark >= 0 else None
+
     def oplog_keys(self, namespace, prefix="", after=None, at_most=None):
         return [(key,) for (within, key), one in self.rows() if within == namespace
                 and not one.deleted and key.startswith(prefix or "") and key > (after or "")

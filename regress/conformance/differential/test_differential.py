@@ -109,6 +109,7 @@ OUTCOMES = {
     "fence_purge": ADMIN, "fence_reset": ADMIN | {"ZF003"},
     "fence_sweep": ADMIN | {"none"},
     "oplog_read": {"some", "none", "ZF010"}, "oplog_keys": {"some", "none", "ZF010"},
+    "oplog_trimmed": {"some", "none"},
     "COMMIT": {"none", "ZF009", "ZF013"},
     "fence_assert": OWNER | {"none"},
     "fence_assert_many": {"none", "ZF001", "ZF009", "ZF010", "ZF012"},

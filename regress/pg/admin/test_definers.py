@@ -105,7 +105,7 @@ KEY_CALLS = [
     "fence_renew_many('[]')", f"fence_drain({OWNER}, 0)", f"fence_evict({OWNER})",
     f"fence_step({OWNER}, '1.3.3')", f"fence_finish({OWNER}, '1/1', '')",
     f"fence_once('n', 'j', '{B}', 1, 1)",
-    "oplog_read('n', 'k')", "oplog_keys('n')", f"fenced_delete({OWNER})",
+    "oplog_read('n', 'k')", "oplog_keys('n')", "oplog_trimmed('n', 'k')", f"fenced_delete({OWNER})",
     f"fence_release({OWNER})", f"oplog_metadata_upsert_many('n', '[]', '{A}')",
     "fence_acquire('n', 'a')", f"fence_campaign('n', 'c', '{B}')", f"fence_resign('n', 'c', '{B}')",
     "fence_lock('n', 'l'); SELECT fence.try_fence_lock('n', 't')", "fence_sweep('n', 0, NULL)",

@@ -28,7 +28,9 @@ QUERIES = [
     " FROM generate_series(0, 12) AS i",
     "SELECT fence.oplog_keys('n')", "SELECT * FROM fence.oplog_keys('n', 'k', 'k1', 4)",
     "SELECT * FROM fence.oplog_keys('n', 'it''')", "SELECT * FROM fence.oplog_keys('n', max => 0)",
-    "SELECT key, r.* FROM fence.oplog_keys('n'), fence.oplog_read('n', key, 2, 3, 1) AS r"]
+    "SELECT key, r.* FROM fence.oplog_keys('n'), fence.oplog_read('n', key, 2, 3, 1) AS r",
+    "SELECT key, fence.oplog_trimmed('n', key) FROM fence.oplog_keys('n')",
+    "SELECT fence.oplog_trimmed('n', 'k2')"]
 
 # Without the WHERE clause, Citus would forward the whole query to the key's node.
 IN_PAGES = "SELECT array_agg(idx) FROM fence.oplog_read('n', %s) WHERE idx >= 0"

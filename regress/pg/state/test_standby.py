@@ -13,6 +13,7 @@ def scene():
         scene = Scene(server)
         scene.claim(1)
         scene.append(1, 6)
+        scene.ask("SELECT fence.fenced_drop_prefix('n', %s, 1, %s, 5)", scene.key, owner(1))
         scene.claim(2)
         scene.append(2, 7)
         standby = Replica(server, "standby", 5433)
@@ -38,7 +39,8 @@ def test_call_about_ownership_is_not_answered(scene, call):
 
 def test_log_is_read_as_on_the_primary(scene):
     for query in ("SELECT * FROM fence.oplog_read('n', '{key}')", "TABLE fence.oplog_entries",
-                  "TABLE fence.oplog_metadata", "TABLE fence.oplog_status"):
+                  "TABLE fence.oplog_metadata", "TABLE fence.oplog_status",
+                  "SELECT fence.oplog_trimmed('n', '{key}')"):
         query = query.format(key=scene.key)
         found = scene.standby.execute(query).fetchall()
         assert found == scene.observer.execute(query).fetchall() != []

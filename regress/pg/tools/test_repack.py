@@ -17,9 +17,11 @@ TABLES = """SELECT oid::regclass::text FROM pg_class
 OWNER = f"'n', 'k', 1, '{owner(1)}'"
 STATE = f"""SELECT fence.oplog_metadata_upsert({OWNER});
     SELECT fence.fenced_append({OWNER}, 1, 'one'), fence.fenced_put({OWNER}, 'name', 'value');
+    SELECT fence.fenced_append({OWNER}, 0, 'zero'), fence.fenced_drop_prefix({OWNER}, 0);
     SELECT fence.fence_acquire('n', 'leased', 600000)"""
 READS = ["SELECT * FROM fence.oplog_read('n', 'k')", "SELECT fence.oplog_read('n', 'k')",
          "SELECT * FROM fence.oplog_keys('n')", f"SELECT fence.fence_check({OWNER})",
+         "SELECT fence.oplog_trimmed('n', 'k')",
          "SELECT fence.fence_capabilities()", "SELECT key, epoch FROM fence.fence_leases",
          "SELECT key, epoch FROM fence.fence_candidates", "TABLE fence.oplog_metadata",
          "TABLE fence.oplog_entries", "TABLE fence.oplog_status", "TABLE fence.fenced_values"]

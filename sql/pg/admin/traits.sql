@@ -45,6 +45,7 @@ BEGIN ATOMIC
     ('fence_evict',                'write', true,  true),
     ('fence_check',                'read',  true,  true),
     ('oplog_read',                 'read',  true,  true),
+    ('oplog_trimmed',              'read',  true,  true),
     ('oplog_keys',                 'read',  false, false),
     ('oplog_metadata',             'read',  false, false),
     ('oplog_entries',              'read',  false, false),

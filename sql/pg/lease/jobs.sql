@@ -8,9 +8,9 @@ COMMENT ON FUNCTION fence.fence_once(text, text, text, bigint, bigint, bigint, t
 CREATE FUNCTION fence.fence_step(namespace text, key text, epoch bigint, writer text, steps text DEFAULT NULL)
 RETURNS text LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_step';
 COMMENT ON FUNCTION fence.fence_step(text, text, bigint, text, text) IS
-'Asserts the key like fence_assert. Returns a step for fence_finish that names this transaction and savepoint, followed by those of the given steps that are open in other transactions. Raises ZF010 for malformed steps.';
+'Deprecated: only the clients of 0.10.0 call it, and the release after 0.11.0 removes it. Use fence_assert.';
 
 CREATE FUNCTION fence.fence_finish(namespace text, key text, epoch bigint, writer text, run text, steps text DEFAULT NULL)
 RETURNS boolean LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_finish';
 COMMENT ON FUNCTION fence.fence_finish(text, text, bigint, text, text, text) IS
-'Asserts the key, marks a run of fence_once as done in this transaction, and returns true. Given steps, it returns true at once if this epoch has marked the run, and false, without writing, unless each step has committed or is part of this transaction. Raises ZF010 for a malformed run or steps, and one of ZF001 to ZF004 if the epoch and writer do not own the key.';
+'Asserts the key, marks a run of fence_once as done in this transaction, and returns true. With steps '''' or ''failed'', it returns true at once if this epoch has marked the run; otherwise '''' marks it, and ''failed'' returns false without writing. Raises ZF010 for a malformed run or steps, and one of ZF001 to ZF004 if the epoch and writer do not own the key.';

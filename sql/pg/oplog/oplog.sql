@@ -36,6 +36,13 @@ RETURNS TABLE(idx bigint, epoch bigint, payload bytea) STABLE LANGUAGE c AS 'MOD
 COMMENT ON FUNCTION fence.oplog_read(text, text, bigint, bigint, bigint) IS
 'Returns up to max entries (all if NULL) from from_idx through to_idx (no upper bound if NULL), in ascending order. It reads the caller''s snapshot and does not lock or assert the key.';
 
+-- It is VOLATILE so that pgpool-II sends it to the primary. A standby could answer with a state
+-- that is older than the read which the caller is checking.
+CREATE FUNCTION fence.oplog_trimmed(namespace text, key text)
+RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_trimmed';
+COMMENT ON FUNCTION fence.oplog_trimmed(text, text) IS
+'Returns the highest trimmed idx of a key''s log, or NULL if the log has not been trimmed or the key does not exist. Call it after oplog_read, which has missed no entry if its from_idx is above the result. It does not lock or assert the key.';
+
 CREATE FUNCTION fence.fence_check(namespace text, key text, epoch bigint, writer text)
 RETURNS boolean LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_check';
 COMMENT ON FUNCTION fence.fence_check(text, text, bigint, text) IS
