@@ -12,7 +12,7 @@ import psycopg
 import pytest
 from client.python.either import fencedb
 from client.python.hooked import django_with
-from client.python.wallets import CHANGES, django_models, stale
+from client.python.wallets import CHANGES, CONVERTED, STAMPS, django_models, stale
 from client.python.wallets_django import (  # noqa: F401
     add, hooked_django, manager_of_wallets, rolled_back, take_key, wallets_table)
 from places import ON_POSTGRESQL
@@ -29,8 +29,8 @@ def test_an_increment_is_not_lost(place, table, own, driver):
             table.set(f"cents = {theirs}")
             with own():
                 with stale(match="^Wallet 1 was read before key 'a' in namespace 'app' was taken,"
-                           " and its row has changed since, in cents; load the object inside the"
-                           " block$"):
+                           " and its row has changed since, in cents; the cause may be another"
+                           " owner or this program's own SQL; load the object inside the block$"):
                     add(wallet)
                 with stale():
                     wallet.save()
@@ -67,7 +67,7 @@ def test_an_unchanged_row_costs_one_query_and_a_fresh_object_none(db, objects, t
             add(wallet)
         return len(seen)
 
-    table.set("share = 'NaN'")
+    table.set("share = 'NaN', data = '[{}, 0.1, null]', paid = now() + '9 days'")
     wallet = objects.get(id=1)
     assert queries(wallet) == 1
     with own():
@@ -120,12 +120,52 @@ def test_from_db_of_a_model_may_take_arguments_of_its_own(objects, table):
 
 
 def test_json_that_was_changed_in_place_is_saved(objects, table, own):
+    def saved():
+        (wallet := objects.get(id=1)).save()
+        return wallet
+
+    for load in lambda: objects.get(id=1), lambda: objects.only("name").get(id=1), saved:
+        table.set("""data = '{"a": [1]}', fees = '{1}'""")
+        wallet = load()
+        wallet.data["a"].append(2)
+        for n in 3, 4:
+            wallet.fees.append(n)
+            with own():
+                wallet.data["a"].append(n)
+                wallet.save()
+        assert table.get("data::text || fees::text") == '{"a": [1, 2, 3, 4]}{1.00,3.00,4.00}'
+
+
+def test_json_is_never_merged(objects, table, own):
     wallet = objects.get(id=1)
-    wallet.data["before"] = 1
-    with own():
-        wallet.data["inside"] = 2
+    table.set("""data = '{"paid": true}'""")
+    with own(), stale(match="in data;"):
+        wallet.data["dunned"] = True
         wallet.save()
-    assert table.get("data::text") == '{"before": 1, "inside": 2}'
+    assert table.get("data::text") == '{"paid": true}'
+
+
+def test_a_model_may_change_its_json_while_it_is_loaded(db, objects, table, own):
+    def set_default(instance, **_):
+        instance.data.setdefault("theme", "dark")
+
+    db.models.signals.post_init.connect(set_default, objects.model)
+    try:
+        wallet = objects.get(id=1)
+    finally:
+        db.models.signals.post_init.disconnect(set_default, objects.model)
+    with own():
+        wallet.save()
+    assert table.get("data::text") == '{"theme": "dark"}'
+
+
+def test_a_second_login_is_no_change(objects, table, own):
+    table.set(STAMPS[0])
+    wallet = objects.get(id=1)
+    table.set(STAMPS[1])
+    with own():
+        add(wallet)
+    assert table.get() == 1
 
 
 @pytest.mark.filterwarnings("ignore:.*naive datetime")
@@ -134,7 +174,8 @@ def test_a_value_that_the_database_has_converted_is_no_change(objects, table, ow
     wallet = objects.get(id=1)
     for name, value in {"price": 1.005, "cents": 1.7, "share": 0.123456789, "code": "ab", "name": 5,
                         "token": str(uuid.uuid4()), "settled": "1", "parent_id": "2",
-                        "paid": datetime.datetime(2030, 1, 1)}.items():
+                        "paid": datetime.datetime(2999, 1, 1), "opens": "9:00",
+                        **CONVERTED}.items():
         setattr(wallet, name, value)
     with override_settings(USE_TZ=True):
         wallet.save()

@@ -10,7 +10,8 @@ from decimal import Decimal
 import pytest
 from client.python.either import connector, do, fencedb, in_loop, inside
 from client.python.hooked import ENGINES
-from client.python.wallets import CHANGES, State, Table, sqlalchemy_models, stale
+from client.python.wallets import (CHANGES, CONVERTED, STAMPS, State, Table, sqlalchemy_models,
+                                   stale)
 from places import ON_POSTGRESQL
 
 pytestmark = [pytest.mark.also_oldest, ON_POSTGRESQL]
@@ -100,7 +101,8 @@ async def test_an_increment_is_not_lost(open_either, models, table):
             wallet = await do(orm.get(models.Wallet, 1))
             table.set(f"cents = {theirs}")
             with stale(match="^Wallet 1 was read before key 'a' in namespace 'app' was taken, and"
-                       " its row has changed since, in cents; load the object inside the block$"):
+                       " its row has changed since, in cents; the cause may be another owner or"
+                       " this program's own SQL; load the object inside the block$"):
                 async with own():  # Its end flushes.
                     assert await do(orm.scalar(locking)) is wallet
                     wallet.cents += 1
@@ -117,9 +119,11 @@ async def test_an_increment_is_not_lost(open_either, models, table):
 @in_loop
 async def test_a_value_that_the_database_has_converted_is_no_change(open_either, models, table):
     first = {"price": 1.005, "fee": Decimal("-1.005"), "cents": 1.7, "share": 0.123456789,
-             "code": "ab", "name": "ABC", "state": "PAID", "paid": datetime.datetime(2030, 1, 1)}
+             "code": "ab", "name": "ABC", "state": "PAID", "paid": datetime.datetime(2999, 1, 1),
+             **CONVERTED}
     second = {"price": 2, "fee": 2, "cents": 5, "share": 2, "code": "cd", "name": "d",
-              "state": State.VOID, "paid": datetime.datetime(2031, 1, 1)}
+              "state": State.VOID, "paid": datetime.datetime(2998, 1, 1), "data": {}, "fees": [],
+              "ends": None}
     async with open_either() as (orm, own):
         async def save(values):
             async with own():
@@ -137,7 +141,9 @@ async def test_a_value_that_the_database_has_converted_is_no_change(open_either,
 
 def test_each_kind_of_column_is_compared(orm, models, table, own):
     ours = {"cents": 5, "name": "b", "settled": None, "token": uuid.uuid4(), "price": 5, "share": 5,
-            "state": State.VOID, "paid": datetime.datetime(2030, 1, 1)}
+            "state": State.VOID, "paid": datetime.datetime(2999, 1, 1), "data": {"ours": 1},
+            "fees": [], "trial": datetime.timedelta(), "opens": datetime.time(),
+            "ends": datetime.date(2999, 1, 1)}
     for column, before, after in CHANGES:
         table.set(f"{column} = {before}")
         wallet = orm.get(models.Wallet, 1)
@@ -202,11 +208,61 @@ def test_a_column_that_is_not_written_may_have_changed(orm, models, table, own):
 
 
 def test_json_that_was_changed_in_place_is_saved(orm, models, table, own):
+    from sqlalchemy.orm.attributes import flag_modified
+    table.set("""data = '{"a": []}', fees = '{}'""")
     wallet = orm.get(models.Wallet, 1)
-    for key in "ab":
+    for n in 1, 2:
+        wallet.data["a"].append(n)  # SQLAlchemy does not notice this.
         with own():
-            wallet.data[key] = 1
-    assert table.get("data::text") == '{"a": 1, "b": 1}'
+            wallet.data["b"] = n
+            wallet.fees.append(n)
+            flag_modified(wallet, "fees")
+    assert table.get("data::text || fees::text") == '{"a": [1, 2], "b": 2}{1.00,2.00}'
+
+
+def test_json_is_compared_however_it_was_read(orm, models, table, own, detached):
+    from sqlalchemy import update
+
+    def after(reload):
+        reload(wallet := orm.get(models.Wallet, 1))
+        return wallet
+
+    def merged():
+        with own():
+            return orm.merge(detached())
+
+    for load in (lambda: orm.get(models.Wallet, 1), lambda: after(orm.refresh), merged,
+                 lambda: after(orm.expire), lambda: after(lambda one: orm.refresh(one, ["data"])),
+                 lambda: after(lambda _: orm.execute(update(models.Wallet).values(data={"a": 1})))):
+        for theirs in "{}", '{"paid": true}':
+            orm.close()
+            table.set("data = '{}'")
+            wallet = load()
+            assert "paid" not in wallet.data
+            orm.commit()
+            table.set(f"data = data || '{theirs}'")
+            with contextlib.nullcontext() if theirs == "{}" else stale(match="in data;"), own():
+                wallet.data["dunned"] = True
+            assert table.get("data").keys() - {"a"} == {"dunned" if theirs == "{}" else "paid"}
+
+
+def test_json_that_was_never_read_is_saved(orm, models, table, own):
+    orm.expire(wallet := orm.get(models.Wallet, 1))
+    wallet.data = {"ours": 1}
+    with orm.no_autoflush:
+        assert wallet.cents == 0
+    with own():
+        wallet.data["ours"] = 2
+    assert table.get("data") == {"ours": 2}
+
+
+def test_a_second_login_is_no_change(orm, models, table, own):
+    table.set(STAMPS[0])
+    wallet = orm.get(models.Wallet, 1)
+    table.set(STAMPS[1])
+    with own():
+        wallet.paid, wallet.ends = datetime.datetime.now(datetime.UTC), datetime.date(2000, 1, 1)
+    assert table.get("ends::text") == "2000-01-01"
 
 
 def test_a_field_that_is_flagged_as_modified_is_compared(orm, models, table, own):

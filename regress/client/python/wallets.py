@@ -1,4 +1,5 @@
 """A table for the tests of objects that were read before the key, and its models."""
+import datetime
 import enum
 import functools
 import sys
@@ -12,7 +13,8 @@ TABLES = ("""CREATE TABLE public.wallet(
     id int PRIMARY KEY, cents int DEFAULT 0, name text DEFAULT 'a', settled bool DEFAULT false,
     token uuid, price numeric(8, 2) DEFAULT 0, share real DEFAULT 0, code char(4),
     fee numeric(8, 2), state text DEFAULT 'NEW', data jsonb DEFAULT '{}', paid timestamptz,
-    touched timestamptz, parent_id int, version int DEFAULT 1)""",
+    touched timestamptz, parent_id int, version int DEFAULT 1, fees numeric(8, 2)[],
+    trial interval, opens time, ends date)""",
           "CREATE TABLE public.savings(wallet_ptr_id int PRIMARY KEY, rate int DEFAULT 0)",
           "CREATE TABLE public.member(id int PRIMARY KEY, password text, last_login timestamptz)",
           "GRANT ALL ON wallet, savings, member TO PUBLIC",
@@ -21,7 +23,18 @@ TABLES = ("""CREATE TABLE public.wallet(
 CHANGES = [("cents", "0", "100"), ("name", "'a'", "'a '"), ("settled", "false", "true"),
            ("token", "gen_random_uuid()", "gen_random_uuid()"), ("price", "1.00", "1.01"),
            ("share", "0.5", "0.5000001"), ("cents", "NULL", "0"), ("name", "''", "NULL"),
-           ("state", "'NEW'", "'PAID'"), ("paid", "NULL", "now()"), ("paid", "now()", "NULL")]
+           ("state", "'NEW'", "'PAID'"), ("paid", "NULL", "now()"), ("paid", "now()", "NULL"),
+           ("data", "'{}'", """'{"paid": true}'"""),
+           ("data", """'{"a": [{"b": 1}]}'""", """'{"a": [{"b": 2}]}'"""),
+           ("fees", "'{1}'", "'{1, 2}'"), ("fees", "'{1, 2}'", "'{2, 1}'"),
+           ("trial", "'1 day'", "'2 days'"), ("opens", "'09:00'", "'09:30'"),
+           ("paid", "now() + '10 days'", "now() + '20 days'"),
+           ("ends", "current_date - 1", "current_date + 9")]
+# Each is a value that the database stores in another form.
+CONVERTED = {"data": {1: (2, 3)}, "fees": [1.005], "ends": datetime.datetime(2999, 1, 1)}
+# A column may go from the first to the second without a key, as last_login does.
+STAMPS = ("paid = now() - interval '1 hour', ends = current_date - 1",
+          "paid = now(), ends = CAST(now() AT TIME ZONE 'Pacific/Kiritimati' AS date)")
 stale = functools.partial(pytest.raises, fencedb.StaleObject)
 
 
@@ -49,6 +62,7 @@ class Table:
 def django_models():
     from django.apps import AppConfig, apps
     from django.contrib.auth.base_user import AbstractBaseUser
+    from django.contrib.postgres.fields import ArrayField
     from django.db import models
 
     def meta(table):
@@ -65,6 +79,9 @@ def django_models():
         price = models.DecimalField(max_digits=8, decimal_places=2, null=True)
         code, state = models.CharField(max_length=4, null=True), models.TextField(null=True)
         data, paid = models.JSONField(null=True), models.DateTimeField(null=True)
+        fees = ArrayField(models.DecimalField(max_digits=8, decimal_places=2), null=True)
+        trial, opens = models.DurationField(null=True), models.TimeField(null=True)
+        ends = models.DateField(null=True)
         touched = models.DateTimeField(auto_now=True)
         parent = models.ForeignKey("self", models.DO_NOTHING, null=True, related_name="+")
         Meta = meta("wallet")
@@ -111,7 +128,9 @@ def sqlalchemy_models():
         price, share, fee = Column(sql.Numeric(8, 2)), Column(sql.Float), Column(sql.Numeric)
         code, state = Column(sql.String), Column(sql.Enum(State, native_enum=False))
         data = Column(MutableDict.as_mutable(JSONB))
-        paid = Column(sql.DateTime(timezone=True))
+        paid, ends = Column(sql.DateTime(timezone=True)), Column(sql.Date)
+        fees = Column(sql.ARRAY(sql.Numeric))
+        trial, opens = Column(sql.Interval), Column(sql.Time)
         parent_id = Column(sql.ForeignKey("wallet.id"))
         parent = orm.relationship("Wallet", remote_side=id)
 

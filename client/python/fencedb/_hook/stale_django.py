@@ -1,16 +1,16 @@
 """Notes what Django's objects have read, and checks their saves by the rule of stale_objects.py."""
 from collections.abc import Container, Sequence
 from contextvars import ContextVar
-from functools import partial, update_wrapper
+from functools import lru_cache, partial, update_wrapper
 from importlib import import_module
 from typing import Any
 
 from .._current import scopes
 from . import stale_django_updates as updates
 from .connection_state import require_names
-from .stale_objects import (Outcome, Own, Reading, after_read, after_save, covers, current_owners,
-                            is_expression, refuse, replace, require_unchanged, savepoints_of,
-                            standing)
+from .stale_objects import (MOST_MODELS, Outcome, Own, Reading, after_read, after_save, copy_of,
+                            covers, current_owners, is_expression, refuse, replace,
+                            require_unchanged, savepoints_of, standing)
 
 COLUMN_TYPE = ("SELECT pg_catalog.format_type(atttypid, atttypmod) FROM pg_catalog.pg_attribute"
                " WHERE attrelid = pg_catalog.to_regclass(%s) AND attname = %s")
@@ -35,12 +35,27 @@ class Notes(tuple[Any, ...]):
         return self
 
 
-def readings_of(instance: Any, alias: str) -> dict[str, Reading]:
-    if not (notes := getattr(instance._state, "_noted", ())) or notes[0] != alias:
+def is_same_database(instance: Any, source: str, alias: str, saves: bool) -> bool:
+    """Whether one alias is the other's replica. Only a save asks the router, because some routers
+    take that question for a write, and then send all reads to the primary."""
+    db = import_module("django.db")
+    names = {db.connections.settings.get(one, {}).get("NAME") for one in (source, alias)}
+    return bool(db.router.routers) and len(names) == 1 and (
+        not saves or db.router.db_for_write(instance._meta.model, instance=instance) == alias)
+
+
+def readings_of(instance: Any, alias: str, saves: bool = False) -> dict[str, Reading]:
+    """A replica may lag, so what another alias has read never counts as read under a key."""
+    if not (notes := getattr(instance._state, "_noted", ())):
         return {}
-    _, names, values, owners = notes
-    return {name: value if owners is None else Reading(value, owners)
-            for name, value in zip(names or (), values)}
+    source, names, values, owners = notes
+    readings = {name: value if owners is None else Reading(value, owners)
+                for name, value in zip(names or (), values)}
+    if source == alias:
+        return readings
+    if is_same_database(instance, source, alias, saves):
+        return {name: one._replace(owners=()) for name, one in readings.items()}
+    return {}
 
 
 def keep(instance: Any, alias: str, readings: dict[str, Reading]) -> None:
@@ -76,7 +91,7 @@ def note_saved(alias: str, model: Any, instances: Sequence[Any], fields: Sequenc
     owners, outcome = current_owners(), outcome_on(alias)
     names = {field.attname for field in (*model._meta.pk_fields, *fields)}
     for instance in instances:
-        readings, values = readings_of(instance, alias), values_of(instance)
+        readings, values = readings_of(instance, alias, saves=True), values_of(instance)
         if readings and is_copy(instance, model, readings):
             for field in model._meta.local_concrete_fields:
                 readings.pop(field.attname, None)
@@ -87,7 +102,7 @@ def note_saved(alias: str, model: Any, instances: Sequence[Any], fields: Sequenc
 
 def older_values(instance: Any, alias: str, model: Any, fields: Sequence[Any]) -> dict[Any, Any]:
     """Returns what was read before a current key, for those of `fields` that a save overwrites."""
-    readings, owners = readings_of(instance, alias), current_owners()
+    readings, owners = readings_of(instance, alias, saves=True), current_owners()
     if instance._state.adding or is_copy(instance, model, readings):
         return {}
     return {field: reading.value for field in fields
@@ -123,6 +138,7 @@ def check(alias: str, model: Any, instances: Sequence[Any], fields: Sequence[Any
     table = model._base_manager.using(alias).order_by()
     columns = list({field for *_, older in suspects for field in older})
     rows = read([pk for _, pk, _ in suspects])
+    primary = alias if import_module("django.db").router.routers else None
     # As after any other failed write, the enclosing atomic must not commit the rest of its work.
     with import_module("django.db.transaction").mark_for_rollback_on_error(alias):
         for instance, pk, older in suspects:
@@ -132,9 +148,10 @@ def check(alias: str, model: Any, instances: Sequence[Any], fields: Sequence[Any
                 expected = {field: updates.expected(alias, pk, field, old, saved.get(field.attname),
                                                     row[field])
                             for field, old in older.items()}
-                require_unchanged(name, expected, row, partial(as_stored, table.filter(pk=pk)))
+                require_unchanged(name, expected, row, partial(as_stored, table.filter(pk=pk)),
+                                  primary)
             elif may_insert:
-                refuse(name, "its row has been deleted since")
+                refuse(name, "its row has been deleted since", primary)
 
 
 def written(model: Any, names: Any) -> list[Any]:
@@ -218,12 +235,20 @@ def refresh_from_db(own: Own, instance: Any, /, *arguments: Any, **options: Any)
 def fetch_many(own: Own, descriptor: Any, /, instances: Any) -> Any:
     """With FETCH_PEERS, Django 6.1 loads a deferred field of several objects at once."""
     name = descriptor.field.attname
-    lacking = [one for one in instances if name not in one.__dict__ and one._state.db in hooked]
+    lacking = [one for one in instances
+               if name not in one.__dict__ and hasattr(one._state, "_noted")]
     result = own(descriptor, instances)
     for one in lacking:
         if name in one.__dict__:
             note_read(one, one._state.db, {name: one.__dict__[name]})
     return result
+
+
+@lru_cache(MOST_MODELS)
+def may_have_containers(model: Any) -> bool:
+    """To look at the values instead would slow down the loading of every row."""
+    basic = "django.db.models.fields", "django.db.models.fields.related"
+    return any(type(field).__module__ not in basic for field in model._meta.concrete_fields)
 
 
 def watch_loads(sender: Any, **_: Any) -> None:
@@ -232,9 +257,13 @@ def watch_loads(sender: Any, **_: Any) -> None:
     if not isinstance(method := vars(kind)["from_db"], classmethod) or hasattr(
             own := method.__func__, "_fence_notes"):
         return
+    router = import_module("django.db").router
 
     def from_db(cls: Any, /, db: Any, field_names: Any, values: Any, *, fetch_mode: Any = None,
                 **options: Any) -> Any:
+        is_noted = db in hooked or router.routers  # A router may read from a replica.
+        # The copy comes first, because a model's own __init__ may change its JSON.
+        read = list(map(copy_of, values)) if is_noted and may_have_containers(cls) else values
         # Django 6.1 makes this call for every row, and passing on a dict would slow it down.
         if fetch_mode is not None and not options:
             instance = own(cls, db, field_names, values, fetch_mode=fetch_mode)
@@ -242,8 +271,8 @@ def watch_loads(sender: Any, **_: Any) -> None:
             if fetch_mode is not None:
                 options["fetch_mode"] = fetch_mode
             instance = own(cls, db, field_names, values, **options)
-        if db in hooked:
-            instance._state._noted = Notes((db, field_names, values,
+        if is_noted:
+            instance._state._noted = Notes((db, field_names, read,
                                             scopes.get() and current_owners()))
             if (loaded := reloaded.get()) is not None:
                 loaded.append(instance)

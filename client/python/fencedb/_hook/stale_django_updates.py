@@ -8,7 +8,7 @@ from importlib import import_module
 from typing import Any, NamedTuple
 
 from .current_block import current_blocks
-from .stale_objects import COMPARED, Outcome, Owners, covers, current_owners, is_expression
+from .stale_objects import SCALARS, Outcome, Owners, covers, current_owners, is_expression
 
 # A leader's block can last for months, so older updates are forgotten beyond these limits.
 MOST_UPDATES, MOST_BYTES = 1000, 16 << 20
@@ -17,8 +17,8 @@ PARTS_OF_FILTERS = "_query", "query", "where", "children", "lhs", "rhs", "value"
 
 
 class Summary(NamedTuple):
-    """It stands for a value that may be large. Only a text has a hash, since nothing else that can
-    be large is compared."""
+    """It stands for a value that may be large. Only a text has a hash. JSON or an array fits
+    whatever is stored, because the update has already replaced the previous owner's value."""
 
     text_hash: int | None
 
@@ -95,7 +95,7 @@ def size_of(value: Any) -> int:
 def to_keep(value: Any) -> Any:
     if isinstance(value, str) and len(value) > LONGEST_TEXT:
         return Summary(hash(value))
-    if value is None or isinstance(value, COMPARED):
+    if value is None or isinstance(value, SCALARS):
         return value
     return COMPUTED if is_expression(value) else Summary(None)
 

@@ -1,8 +1,10 @@
 """Refuses to save an object that was read before the key, if its row has changed since.
 
 The modules for Django and SQLAlchemy note a Reading for each field. This one decides."""
+import marshal
 import weakref
 from collections.abc import Callable, Iterable, Mapping
+from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
 from functools import wraps
@@ -15,8 +17,10 @@ from .._transaction.job_steps import Result
 from .copies import THIS_COPY
 from .current_block import current_blocks
 
-# A program cannot change such a value in place, as it can JSON.
-COMPARED = int, float, Decimal, str, UUID, Enum
+SCALARS = int, float, Decimal, str, UUID, Enum, date, time, timedelta
+CONTAINERS = dict, list  # These hold JSON and arrays, which a program can change in place.
+COMPARED = *SCALARS, *CONTAINERS  # Other types may have no useful ==, or cannot be copied.
+MOST_MODELS = 4096  # For so many, the hook remembers whether their fields can hold containers.
 # The references are weak, so that an object does not keep a session of Fence alive.
 type Owners = tuple[weakref.ref[Any], ...]
 type Own = Callable[..., Any]  # This is the ORM's method.
@@ -29,6 +33,16 @@ def current_owners() -> Owners:
 def covers(earlier: Owners, owners: Owners) -> bool:
     """Whether all of `owners` were already current, so that none of their keys has moved since."""
     return all(one in earlier for one in owners)
+
+
+def copy_of(value: Any) -> Any:
+    if not isinstance(value, CONTAINERS):
+        return value
+    try:
+        return marshal.loads(marshal.dumps(value))  # This is much faster than deepcopy.
+    except ValueError:  # It takes only the built-in types, and none of their subclasses.
+        return ({key: copy_of(one) for key, one in value.items()} if isinstance(value, dict)
+                else list(map(copy_of, value)))
 
 
 class Outcome:
@@ -58,13 +72,13 @@ def standing(reading: Reading | None) -> Reading | None:
 def after_save(last: Reading | None, value: Any, owners: Owners,
                outcome: Outcome | None) -> Reading:
     last = standing(last) if outcome else None
-    return Reading(value, owners, outcome,
+    return Reading(copy_of(value), owners, outcome,
                    last.earlier if last and last.outcome is outcome else last)
 
 
 def after_read(last: Reading | None, value: Any, owners: Owners) -> Reading:
     """A rollback does not undo a read, unless that has seen the object's own uncommitted save."""
-    last = standing(last)
+    last, value = standing(last), copy_of(value)
     return last._replace(value=value, owners=owners) if last else Reading(value, owners)
 
 
@@ -111,31 +125,50 @@ def is_expression(value: Any) -> bool:
 def may_equal(value: Any, stored: Any) -> bool:
     if value is None or stored is None:
         return value is stored
+    if isinstance(value, dict) and isinstance(stored, dict):
+        return value.keys() == stored.keys() and all(may_equal(value[k], stored[k]) for k in value)
+    if isinstance(value, list) and isinstance(stored, list):
+        return len(value) == len(stored) and all(map(may_equal, value, stored))
     if isinstance(value, COMPARED) and isinstance(stored, COMPARED):
         return value == stored or (value != value and stored != stored)  # NaN differs from itself.
     return True
 
 
+def is_stamp(stored: Any) -> bool:
+    """A stamp such as last_login changes without a key, so only whether it is NULL is compared.
+    Unlike a deadline, it cannot lie after tomorrow, whatever its time zone is."""
+    return isinstance(stored, date) and stored.toordinal() <= datetime.now(UTC).toordinal() + 1
+
+
+def may_hold(stored: Any, value: Any) -> bool:
+    return value is not None if is_stamp(stored) else may_equal(value, stored)
+
+
 def require_unchanged(name: str, expected: Mapping[Any, Iterable[Any]], row: Mapping[Any, Any],
-                      as_stored: Callable[[Any, Any], Any]) -> None:
+                      as_stored: Callable[[Any, Any], Any], primary: str | None = None) -> None:
     """Raises StaleObject unless each column of `row` holds one of its expected values.
 
     The database may have rounded or converted a value that was saved. `as_stored` asks it what a
     column makes of a value, so it is called only after a difference."""
     changed = [column.name for column, values in expected.items()
-               if not any(may_equal(value, row[column])
-                          or may_equal(as_stored(column, value), row[column]) for value in values)]
+               if not any(may_hold(row[column], value)
+                          or may_hold(row[column], as_stored(column, value)) for value in values)]
     if changed:
-        refuse(name, f"its row has changed since, in {', '.join(changed)}")
+        refuse(name, f"its row has changed since, in {', '.join(changed)}", primary)
 
 
-def refuse(name: str, change: str) -> NoReturn:
+def refuse(name: str, change: str, primary: str | None = None) -> NoReturn:
+    """`primary` is the alias of the save, if a router of Django may send reads elsewhere."""
     blocks = current_blocks()
     for block in blocks:
         if job := block.ownership.job:
             job.fail(Result.FORGIVABLE, StaleObject.__name__)
-    raise StaleObject(f"{name} was read before {describe(*blocks[-1].ownership.lease.name)} was"
-                      f" taken, and {change}; load the object inside the block")
+    when = f"before {describe(*blocks[-1].ownership.lease.name)} was taken"
+    remedy = "load the object inside the block"
+    if primary:
+        when, remedy = f"from a replica or {when}", f"{remedy}, with using({primary!r})"
+    raise StaleObject(f"{name} was read {when}, and {change}; the cause may be another owner or"
+                      f" this program's own SQL; {remedy}")
 
 
 def replace(kind: Any, name: str, way: Own) -> None:

@@ -1,14 +1,14 @@
 """Notes what SQLAlchemy's objects have read, and checks their saves by stale_objects.py's rule."""
 from collections.abc import Callable, Iterable
-from functools import partial
+from functools import lru_cache, partial
 from importlib import import_module
 from typing import Any, NamedTuple
 
 from .adapter_sqlalchemy_orm import HOOK
 from .copies import THIS_COPY
-from .stale_objects import (Own, Owners, Reading, after_read, after_save, covers, current_owners,
-                            is_expression, refuse, replace, require_unchanged, savepoints_of,
-                            standing)
+from .stale_objects import (CONTAINERS, MOST_MODELS, Own, Owners, Reading, after_read, after_save,
+                            copy_of, covers, current_owners, is_expression, refuse, replace,
+                            require_unchanged, savepoints_of, standing)
 
 COLUMN_TYPE = ("SELECT pg_catalog.format_type(atttypid, atttypmod) FROM pg_catalog.pg_attribute"
                " WHERE attrelid = pg_catalog.to_regclass(pg_catalog.concat_ws('.',"
@@ -16,7 +16,7 @@ COLUMN_TYPE = ("SELECT pg_catalog.format_type(atttypid, atttypmod) FROM pg_catal
                " AND attname = CAST(:column AS text)")
 # An object's state gets these attributes, which SQLAlchemy leaves out of its pickles.
 ORIGIN = f"_fence_origin_{THIS_COPY}"  # This is also among the attributes of a query.
-READINGS = f"_fence_readings_{THIS_COPY}"  # It has the fields that were read or saved later.
+READINGS = f"_fence_readings_{THIS_COPY}"  # It has containers, and what was read or saved later.
 MERGED = f"_fence_merged_{THIS_COPY}"  # It maps a field to the state from which merge has set it.
 
 
@@ -50,13 +50,15 @@ def columns_of(state: Any) -> dict[str, Any]:
 
 
 def reading_of(state: Any, key: str) -> Reading | None:
-    """Returns None for a field that the program has set without reading it."""
+    """Returns None for a field that the program has set without reading it, and for a container
+    that has no copy, since the program may have changed it in place."""
     if key in (readings := vars(state).get(READINGS, {})):
         return standing(readings[key])
     status = import_module("sqlalchemy.orm.base").LoaderCallableStatus
     value = state.committed_state.get(key, state.dict.get(key, status.NO_VALUE))
-    owners = origin_of(state).owners
-    return None if owners is None or isinstance(value, status) else Reading(value, owners)
+    if (owners := origin_of(state).owners) is None or isinstance(value, (status, *CONTAINERS)):
+        return None
+    return Reading(value, owners)
 
 
 def keep(state: Any, key: str, reading: Reading | None) -> None:
@@ -88,22 +90,34 @@ def note_query(own: Own, result: Any, /, context: Any) -> Any:
     return own(result, context)
 
 
-def on_load(state: Any, context: Any) -> None:
-    """This runs for every row, so it avoids `vars`, which would create a dict for each."""
-    if context is not None:  # `merge` has none.
-        setattr(state, ORIGIN, context.attributes.get(ORIGIN, NOWHERE))
+@lru_cache(MOST_MODELS)
+def container_keys(mapper: Any) -> list[str]:
+    """Returns the attributes whose types can hold a container."""
+    types = import_module("sqlalchemy.types")
+    return [one.key for one in mapper.column_attrs
+            if isinstance(one.columns[0].type, (types.Indexable, types.TypeDecorator))]
+
+
+def on_load(state: Any, context: Any, keys: Iterable[str] | None = None) -> None:
+    """This runs for every row, so only one with a container uses `vars`, which creates a dict."""
+    if context is None:  # `merge` has none.
+        return
+    setattr(state, ORIGIN, origin := context.attributes.get(ORIGIN, NOWHERE))
+    for key in container_keys(state.manager.mapper) if origin.database else ():
+        if isinstance(value := state.dict.get(key), CONTAINERS) and (keys is None or key in keys):
+            keep(state, key, Reading(copy_of(value), origin.owners))
 
 
 def on_refresh(state: Any, context: Any, keys: Iterable[str] | None) -> None:
     if context is None:  # SQLAlchemy has computed the result of an UPDATE from the older values.
         for key in keys or ():
             if key in state.dict and (last := reading_of(state, key)):
-                keep(state, key, last._replace(value=state.dict[key]))
+                keep(state, key, last._replace(value=copy_of(state.dict[key])))
     elif hasattr(context, "attributes"):  # A composite sends this event without a query.
         origin = context.attributes.get(ORIGIN, NOWHERE)
         if keys is None or not hasattr(state, ORIGIN):
             forget(state, None)
-            setattr(state, ORIGIN, origin)
+            on_load(state, context, keys)
         elif origin.database:
             for key in state.dict.keys() & keys:
                 vars(state).get(MERGED, {}).pop(key, None)
