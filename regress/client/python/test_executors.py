@@ -2,12 +2,13 @@
 import asyncio
 import contextlib
 import gc
+import sys
 from concurrent.futures import InterpreterPoolExecutor, ThreadPoolExecutor
 
 import pytest
 from client.current_owner.stage import EXPECTED_IN_LOG
 from client.python.applications import address
-from client.python.either import fencedb, leases
+from client.python.either import PACKAGE, fencedb, leases
 from client.python.hooked import note_class
 
 pytestmark = [pytest.mark.also_oldest, pytest.mark.parametrize("engine", ["sql"]), EXPECTED_IN_LOG]
@@ -69,6 +70,29 @@ def test_a_call_has_the_owners_of_both_the_with_statement_and_the_submit(session
             assert owner_in(without_with) is None
         with InterpreterPoolExecutor(1) as interpreters:
             assert interpreters.submit(abs, -1).result() == 1
+
+
+def test_a_thread_that_inherits_its_context_inherits_no_owner(place, stage, start):
+    program = start(sys.executable, "-X", "thread_inherit_context=1", "-c", """
+import contextvars, sys, fencedb, psycopg, psycopg_pool
+from concurrent.futures import ThreadPoolExecutor
+
+def write(n):
+    with db.connection() as connection:
+        connection.execute("INSERT INTO note VALUES (%s)", [n])
+    return bool(fencedb.current_owner())
+
+(request := contextvars.ContextVar("request")).set("inherited")
+with (fencedb.follow_owner(psycopg_pool.ConnectionPool(sys.argv[1], min_size=1, open=True)) as db,
+      fencedb.Session(lambda: psycopg.connect(sys.argv[1])) as session,
+      ThreadPoolExecutor(1) as shared):
+    with session.acquire("app", "a"), ThreadPoolExecutor(1) as inner:
+        calls = shared.submit(write, 1), shared.submit(fencedb.carry(write), 2)
+        owners = [call.result() for call in (*calls, inner.submit(write, 3))] + [write(4)]
+    print(*owners, shared.submit(write, 5).result(), shared.submit(request.get).result())
+""", place[1], environment=PACKAGE)
+    assert program.answer() == "False True True True False inherited"
+    stage.stored("1 2 3 4 5")
 
 
 def test_the_blocks_end_flushes_what_the_calls_have_changed(session, stage, hooked):
