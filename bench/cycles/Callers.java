@@ -44,7 +44,7 @@ final class Callers {
     hooked = Fence.followOwner(pool);
     fence =
         new Fence(
-            () -> DriverManager.getConnection(arguments[0]), Duration.ofSeconds(30), "cycler");
+            () -> DriverManager.getConnection(arguments[0]), Duration.ofSeconds(30), "cycler", 9);
     for (String line = IO.readln(); line != null; line = IO.readln()) {
       IO.println(new Callers(List.of(line.split(" "))).run());
     }

@@ -228,7 +228,7 @@ def test_the_printed_job_succeeds_once_for_a_date(db, start_replica):
     def today():
         return calendar.timegm(datetime.now(ZoneInfo("Europe/Berlin")).date().timetuple())
     began, replica = today(), start_replica(tick=())
-    skip = r'skipped tick (\d+) of "app/billing", because it is done'
+    skip = r'skipped tick (\d+) \(.{10}\) of "app/billing", because it is done'
     tick = int(wait_for_text(replica, rf"(?s){skip}.*{skip}")[1])
 
     runs, dates = stored(db, "invoice", replica), {began, today()}  # It may be midnight.

@@ -80,7 +80,7 @@ def test_a_block_adds_two_round_trips_a_job_three_and_a_skipped_job_costs_one(st
 
 @IN_JAVA
 def test_the_calls_of_a_key_wait_behind_its_release_and_take_no_connection(behind_proxy):
-    a, proxy = behind_proxy()
+    a, proxy = behind_proxy(max_connections=9)
     assert a.ask("suspend deadlines") == "ok"
     held(proxy, "fence_release", a, "release k0")
     calls = [a.send("acquire k0 0") for _ in range(3)]
@@ -93,7 +93,7 @@ def test_the_calls_of_a_key_wait_behind_its_release_and_take_no_connection(behin
 
 @IN_JAVA
 def test_a_call_whose_further_connection_breaks_needs_no_login(behind_proxy):
-    a, proxy = behind_proxy()
+    a, proxy = behind_proxy(max_connections=9)
     blocked = held(proxy, "slow-poll", a, "acquire slow-poll 0")
     proxy("cut-before it-breaks")
     broken = a.send("acquire it-breaks 0")
@@ -106,7 +106,7 @@ def test_a_call_whose_further_connection_breaks_needs_no_login(behind_proxy):
 @pytest.mark.long
 @IN_JAVA
 def test_a_further_connection_is_pinged_after_another_has_broken(behind_proxy):
-    a, proxy = behind_proxy()
+    a, proxy = behind_proxy(max_connections=9)
     blocked = held(proxy, "slow-poll", a, "acquire slow-poll 0")
     began = time.monotonic()
     assert a.ask("acquire j 0") == "1"

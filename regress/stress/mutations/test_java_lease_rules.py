@@ -16,6 +16,7 @@ RULES = {
                        "new ArrayDeque<>()", "java", "behind_its_release"),
     "further login": ("Channel", "passTo(kept, other -> other.query(deadline, sql, arguments))",
                       "send(deadline, sql, arguments)", "java", "needs_no_login"),
+    "default growth": ("Session", "orElse(2)", "orElse(9)", "many_callers", "by_default_calls"),
 }
 
 

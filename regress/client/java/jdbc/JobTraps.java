@@ -1,16 +1,14 @@
 package fencedb;
 
 import com.google.gson.JsonObject;
-import java.io.StringReader;
 import java.sql.Connection;
-import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
 import java.time.Duration;
 import java.util.List;
+import javax.sql.DataSource;
 import org.jspecify.annotations.NullUnmarked;
-import org.postgresql.PGConnection;
 
 /** What only JDBC can do to a job's verdict or its progress. Its methods are tests, as in Traps. */
 @NullUnmarked
@@ -21,141 +19,94 @@ final class JobTraps extends OneConnection {
     super(order);
   }
 
-  /** Each job makes one call and then catches an error. It is done only if the call found a row. */
-  public void everyKindOfRowCount() throws Exception {
-    connect(source("reWriteBatchedInserts=true"));
-    String insert = "INSERT INTO note VALUES (?) ON CONFLICT DO NOTHING";
-    String setting = "SELECT set_config('app.user', 'x', true); ";
-    List<Fence.Action<Exception>> inserts =
-        List.of(
-            () -> prepared(insert).executeUpdate(),
-            () -> prepared(insert).executeLargeUpdate(),
-            () -> prepared("/* a */ -- b\n" + insert).execute(),
-            () -> prepared(insert + " RETURNING n").executeQuery(),
-            () -> prepared(insert + " RETURNING n").execute(),
-            () -> bound(db.prepareStatement(insert, new String[] {"n"})).executeUpdate(),
-            () -> bound(db.prepareStatement(insert, new String[] {"n"})).execute(),
-            () -> batch(insert, 1).executeBatch(),
-            () -> batch(insert, 4).executeLargeBatch(),
-            () -> prepared("WITH a(b) AS (SELECT (1)), c AS (SELECT 2) " + insert).execute(),
-            () ->
-                prepared(
-                        "MERGE INTO note USING (SELECT ?) AS s(m) ON n = m WHEN NOT MATCHED THEN"
-                            + " INSERT VALUES (m)")
-                    .execute(),
-            () -> prepared("SET LOCAL lock_timeout = 0; " + insert + " RETURNING n").execute(),
-            () -> {
-              PreparedStatement statement = prepared(setting + insert);
-              statement.execute();
-              same(1, count(statement.getResultSet()));
-            });
-    for (Fence.Action<Exception> call : inserts) {
-      same(true, key.once(++tick, beforeAnError(call)));
-      // The row is there now, so the same call finds none.
-      fails("not_done", () -> key.once(tick + 1, beforeAnError(call)));
-    }
-    for (Fence.Action<Exception> call :
-        List.<Fence.Action<Exception>>of(
-            () -> batch(insert, 0).executeBatch(),
-            () -> sql(db, "SELECT 1; DELETE FROM note WHERE false"),
-            () -> sql(db, "WITH update AS (SELECT 1) SELECT (2) update"),
-            () -> sql(db, "/* nothing */; SELECT 1; DELETE FROM note WHERE false"))) {
-      fails("not_done", () -> key.once(tick + 1, beforeAnError(call)));
-    }
-  }
-
-  public void aCopyForgivesALaterFailure() throws Exception {
-    Fence.Action<Exception> copies =
-        () -> {
-          db.setAutoCommit(false);
-          var api = db.unwrap(PGConnection.class).getCopyAPI();
-          api.copyIn("COPY note FROM STDIN", new StringReader("1"));
-          db.setAutoCommit(true);
-        };
-    same(true, key.once(1, beforeAnError(copies)));
-    ask("stored", "1");
-  }
-
-  public void whatTheWorkHasNotSeenIsNeverForgiven() throws Exception {
-    Work<Exception> leavesOpen =
-        owner -> {
-          write(++tick);
-          db.setAutoCommit(false);
-          write(0);
-        };
+  public void aJobIsDoneAlthoughItClosesAConnectionOrGetsNone() throws Exception {
     Work<Exception> closes =
         owner -> {
-          leavesOpen.run(owner);
+          db.setAutoCommit(false);
+          write(1);
           db.close();
         };
-    same(true, fails("not_done", () -> key.once(1, closes)).getMessage().contains("closed its"));
-    connect(source);
-    key.once(1, leavesOpen);
+    DataSource refusing = source("options=-c%20work_mem=none");
+    same(true, key.once(1, closes));
+    same(false, key.once(1, closes));
+    same(true, key.once(2, owner -> fails("22023", refusing::getConnection)));
+    same(false, key.once(2, closes));
+    same(0L, warnings("is done"));
+    ask("stored", "");
+  }
+
+  public void theTransactionThatCarriesTheMarkMustCommit() throws Exception {
+    db.setAutoCommit(false);
+    key.once(1, owner -> write(1));
     fails("22012", () -> sql(db, "SELECT 1 / 0"));
     db.rollback();
-    db.setAutoCommit(true);
-    key.once(1, leavesOpen);
+    key.once(1, owner -> write(1));
     revoke("a");
     fails("refused", db::commit);
     ask("due", "a");
     same(2L, warnings("stays due"));
-    same(0L, warnings("is done"));
   }
 
-  public void anErrorThatTheWorkHasSeenIsForgivenWithoutARollback() throws Exception {
-    Work<Exception> leavesAborted =
-        owner -> {
-          write(++tick);
-          db.setAutoCommit(false);
-          fails("22012", () -> sql(db, "SELECT 1 / 0"));
-        };
-    key.once(
-        1,
-        owner -> {
-          leavesAborted.run(owner);
-          db.close();
-        });
-    connect(source);
-    key.once(2, leavesAborted);
-    db.close();
-    same(false, key.once(2, owner -> {}));
-    same(2L, warnings("is done, although a transaction failed with 22012"));
-    connect(source("autosave=always"));
-    Work<Exception> goesOn =
-        owner -> {
-          leavesAborted.run(owner);
-          write(0);
-          db.close();
-        };
-    fails("not_done", () -> key.once(3, goesOn));
-  }
-
-  public void aWriteThatOutlastsItsJobForgivesItsFailures() throws Exception {
+  public void ofSeveralOpenTransactionsOnlyOneMayHaveWritten() throws Exception {
     Connection other = closing(source("").getConnection());
+    db.setAutoCommit(false);
+    other.setAutoCommit(false);
+    for (String text : List.of("SELECT 1", "SELECT add_note(1)")) {
+      Work<Exception> work =
+          owner -> {
+            sql(other, "SELECT 1");
+            sql(db, text);
+          };
+      same(true, key.once(++tick, work));
+      other.rollback();
+      db.commit();
+      same(false, key.once(tick, work));
+    }
+    Work<Exception> writesTwice =
+        owner -> {
+          sql(other, "SELECT add_note(2)");
+          write(3);
+        };
+    same(true, fails("not_done", () -> key.once(3, writesTwice)).getMessage().contains("several"));
+    other.rollback();
+    db.rollback();
+    ask("stored", "1");
+  }
+
+  /** With the driver's autosave, an error does not abort its transaction. */
+  public void aTransactionThatHasSurvivedAnErrorCarriesTheMark() throws Exception {
+    connect(source("autosave=always"));
     db.setAutoCommit(false);
     key.once(
         1,
         owner -> {
           write(1);
-          fails("22012", () -> sql(other, "SELECT 1 / 0"));
+          fails("22012", () -> sql(db, "SELECT 1 / 0"));
         });
     same(0L, warnings("is done"));
     db.commit();
     ask("done", "a");
-    same(1L, warnings("is done"));
+    same(1L, warnings("is done, although a statement failed with 22012"));
   }
 
-  public void aWriteOutsideTheBlockForgivesNothing() throws Exception {
-    Connection other = closing(source("").getConnection());
-    db.setAutoCommit(false);
-    Work<Exception> work =
+  public void aFinishThatFailsLeavesTheJobDue() throws Exception {
+    Connection closed = source("").getConnection();
+    closed.close();
+    for (Connection unusable : List.of(db, closed)) { // The first is in autocommit.
+      Work<Exception> work = owner -> fails("error", () -> owner.finish(unusable));
+      same(true, fails("not_done", () -> key.once(1, work)).getMessage().contains("finish"));
+    }
+    ask("due", "a");
+    key.once(
+        1,
         owner -> {
-          sql(db, "SELECT 1");
-          Fence.unfenced(() -> write(1));
-          fails("22012", () -> sql(other, "SELECT 1 / 0"));
+          fails("22012", () -> sql(db, "SELECT 1 / 0"));
+          db.setAutoCommit(false);
+          owner.finish(db);
           db.commit();
-        };
-    fails("not_done", () -> key.once(1, work));
+        });
+    ask("done", "a");
+    same(0L, warnings("is done"));
   }
 
   public void anInterruptedJobStaysDueUnlessItHasFinished() throws Exception {
@@ -279,29 +230,5 @@ final class JobTraps extends OneConnection {
         """);
     key.once(1, owner -> write(1));
     ask("stored", "1");
-  }
-
-  private Work<Exception> beforeAnError(Fence.Action<Exception> call) {
-    return owner -> {
-      call.run();
-      fails("22012", () -> sql(db, "SELECT 1 / 0"));
-    };
-  }
-
-  private PreparedStatement prepared(String sql) throws SQLException {
-    return bound(db.prepareStatement(sql));
-  }
-
-  private PreparedStatement bound(PreparedStatement statement) throws SQLException {
-    statement.setInt(1, tick);
-    return statement;
-  }
-
-  private PreparedStatement batch(String sql, int size) throws SQLException {
-    PreparedStatement statement = prepared(sql);
-    for (int i = 0; i < size; i++) {
-      statement.addBatch();
-    }
-    return statement;
   }
 }

@@ -23,7 +23,6 @@ import java.util.Locale;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
-import javax.sql.DataSource;
 import org.jspecify.annotations.NullUnmarked;
 import org.postgresql.PGConnection;
 
@@ -81,7 +80,6 @@ final class Traps extends OneConnection {
       isFencedUntilCommit(write);
       db.setAutoCommit(true);
     }
-    fails("not_done", () -> key.once(1, owner -> fails("22012", () -> sql(db, "SELECT 1 / 0"))));
     db.setAutoCommit(false);
     key.once(1, owner -> write(0));
     db.commit();
@@ -245,7 +243,7 @@ final class Traps extends OneConnection {
     db.close();
     connect(source);
     ask("proxy", "cut-before COMMIT");
-    fails("not_done", () -> key.once(1, owner -> fails("08007", () -> write(2))));
+    fails("08007", () -> key.once(1, owner -> write(2)));
     db.close();
     connect(source);
     db.setAutoCommit(false);
@@ -276,11 +274,6 @@ final class Traps extends OneConnection {
           db.rollback();
         });
     ask("done", "a");
-  }
-
-  public void aJobThatGetsNoConnection() throws Exception {
-    DataSource refusing = source("options=-c%20work_mem=none");
-    fails("not_done", () -> key.once(1, owner -> fails("22023", refusing::getConnection)));
   }
 
   public void anEnlistedTransactionMayWriteAfterTheBlock() throws Exception {

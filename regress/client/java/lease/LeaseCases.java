@@ -108,7 +108,7 @@ final class LeaseCases extends Handler {
             () -> {
               fails(
                   FenceException.class,
-                  "stays due",
+                  "is not done, because its thread is interrupted",
                   () -> key.once(1, owner -> Thread.currentThread().interrupt()));
               var error =
                   fails(FenceException.class, "interrupted", () -> key.acquire(owner -> {}));

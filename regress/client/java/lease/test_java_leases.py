@@ -1,11 +1,10 @@
-"""Runs the cases of LeaseCases.java, and Borrowing.java."""
+"""Runs the cases of LeaseCases.java."""
 import contextlib
 import re
 from pathlib import Path
 
 import pytest
 import variant
-from commands import succeed
 from java_programs import java_command, jdbc_url
 from program import LONGEST, Program
 from sql_edition import INSTALLER, SqlServer
@@ -41,10 +40,3 @@ def test_a_refused_session_works_after_the_clients_own_install(
         jvm.order(f"installWhereFenceIs{problem} {url}")
 
         assert jvm.answer(6 * LONGEST) == "ok"
-
-
-@pytest.mark.parametrize("engine", ["postgresql"])
-def test_a_pools_connections_are_kept_only_up_to_a_given_limit(place):
-    said = succeed(*java_command("fencedb.Borrowing", SOURCE.parent), jdbc_url(place[1]))
-
-    assert said.splitlines() == ["false 2", "true 3"]

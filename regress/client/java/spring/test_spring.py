@@ -30,12 +30,13 @@ BARE = re.compile(r"""(spring-(aop|beans|context|core|expression|jcl|jdbc|tx)
 RULES = {
     "own transaction": ("FencedMethod", "if (isJob())", "if (false)", "AListenersWriteFails"),
     "caller's transaction": ("OwnTransaction", "!run.ofCaller.contains(one)", "true", "OnlyANew"),
-    "rolled back": ("JobVerdict", "steps.finish() == Finish.AT_COMMIT", "false", "RollbackOnly"),
-    "read-only": ("HookedStep", "job.markEarly();", "", "LostAtOnce"),
-    "role": ("HookedTransaction", "role.addAround(trip, one::addToCommit)", "one.addToCommit(trip)",
-             "SetARole"),
-    "Hibernate's insert": ("RowCounts", "returned == null", "true", "threeStarts"),
-    "progress": ("HookedTransaction", "!control.equals(Control.FETCH)", "false", "lockAtMostFor"),
+    "rolled back": ("Job", "carrier == null", "false", "RollbackOnly"),
+    "read-only": ("Job", "if (!withMark) { mark(); }", "if (!withMark) { return; }", "LostAtOnce"),
+    "role": ("HookedTransaction", "role.addAround(trip, addMark)", "addMark.run()", "SetARole"),
+    "unflushed": ("FencedMethod", "CallersTransaction.enlist();", "", "UnflushedChanges"),
+    "stale": ("StaleEntities", "Fence.refusedWork(e);", "", "JobThatCatchesStale"),
+    "refreshed": ("Job", "refusedWork = null;", "", "JobThatCatchesStale"),
+    "progress": ("HookedTransaction", "control.kind() != Kind.FETCH", "false", "lockAtMostFor"),
     "time zone": ("TickExpression", "LocalDate.now(ZoneId.of(zone))", "LocalDate.now()", "todayIs"),
     "held by the caller": ("Skips", "busy.isHeldByCaller() ||", "", "CallerHoldsTheKey"),
     "conflict": ("LoadedEntity", "else if (!isRounded)", "else if (false)", "BothHaveChanged"),
@@ -147,7 +148,7 @@ def test_the_metadata_has_every_property_with_its_default():
     main = CLIENT / "spring-boot/src/main"
     source = (main / "java/fencedb/spring/FenceProperties.java").read_text()
     bound = {"fence." + re.sub("([A-Z])", r"-\1", name).lower(): default
-             for default, name in re.findall(r'(?:\("(\w*)"\) )?(?:String|int) (\w+)', source)}
+             for default, name in re.findall(r'(?:\("(\w*)"\) )?(?:String|Integer) (\w+)', source)}
     file = main / "resources/META-INF/spring-configuration-metadata.json"
     described = json.loads(file.read_text())["properties"]
     assert {one["name"]: str(one.get("defaultValue", "")) for one in described} == bound

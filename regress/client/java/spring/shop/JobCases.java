@@ -18,6 +18,7 @@ import java.time.LocalDate;
 import java.time.ZoneId;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.Consumer;
 import java.util.stream.IntStream;
 import javax.sql.DataSource;
 import org.springframework.context.annotation.Bean;
@@ -32,7 +33,7 @@ import org.springframework.transaction.support.TransactionTemplate;
 
 /** When a job is done, and its tick. */
 final class JobCases extends Cases {
-  /** Hibernate inserts it with RETURNING, or with generated keys. */
+  /** Its table refuses a negative customer. */
   @Entity(name = "charge")
   static class Charge {
     @Id
@@ -43,6 +44,11 @@ final class JobCases extends Cases {
   }
 
   static class Jobs {
+    @Fenced(key = "own", tick = "#tick")
+    void plain(long tick, Runnable body) {
+      body.run();
+    }
+
     @Fenced(key = "own", tick = "#tick")
     @Transactional
     void own(long tick, Fence.Action<IOException> body) throws IOException {
@@ -93,22 +99,14 @@ final class JobCases extends Cases {
   private void charge(int customer) {
     var charge = new Charge();
     charge.customer = customer;
-    inTransaction(
-        () -> {
-          invoices.count(); // A violation by the first statement would not count as a failed write.
-          entities.persist(charge);
-        });
+    inTransaction(() -> entities.persist(charge));
   }
 
   private void failApart() {
-    apart(() -> charge(-1));
-  }
-
-  private void apart(Runnable body) {
     var apart =
         new TransactionTemplate(shop.getBean(TransactionTemplate.class).getTransactionManager());
     apart.setPropagationBehavior(TransactionTemplate.PROPAGATION_REQUIRES_NEW);
-    apart.executeWithoutResult(status -> body.run());
+    apart.executeWithoutResult(status -> charge(-1));
   }
 
   private static void afterCommit(Runnable listener) {
@@ -157,34 +155,37 @@ final class JobCases extends Cases {
   }
 
   @Case
-  void aJobWhoseOnlyWriteFailsStaysDue() {
-    assertThatThrownBy(() -> billing.job("fails", () -> assertThatThrownBy(() -> charge(-1))))
-        .hasMessageContainingAll("is not done", "23514");
+  void aJobIsDoneIfItCatchesItsErrorAndDueIfItDoesNot() throws IOException {
+    // Only the second kind of job has a transaction of its own.
+    for (Consumer<Runnable> job :
+        List.<Consumer<Runnable>>of(
+            body -> jobs.plain(++tick, body), body -> jobs.apart(++tick, body))) {
+      Runnable catches = () -> assertThatThrownBy(this::failApart);
+      assertThat(warningsOf("is done, although", () -> job.accept(catches)))
+          .singleElement()
+          .asString()
+          .contains("23514");
+      assertThat(wasDue()).isFalse();
+      assertThatThrownBy(() -> job.accept(this::failApart))
+          .hasStackTraceContaining("charge_customer_check");
+      assertThat(wasDue()).isTrue();
+    }
   }
 
   @Case
-  void aJobsOwnTransactionDecidesUnlessAWriteWasLost() throws IOException {
-    String insert = "INSERT INTO charge(id, customer) VALUES (%d, 1)";
-    Admin.SQL.update(insert.formatted(-1));
-    Runnable findsDuplicate =
-        () -> {
-          entities.find(Charge.class, -1L);
-          jdbc.update(insert.formatted(-1));
-        };
-    Runnable losesWrite =
-        () -> {
-          jdbc.update(insert.formatted(-2));
-          findsDuplicate.run();
-        };
-    for (Runnable body : List.of(findsDuplicate, () -> jdbc.execute("SELECT 1 / 0"))) {
-      jobs.own(++tick, () -> assertThatThrownBy(() -> apart(body)));
-      assertThat(wasDue()).isFalse();
+  void unflushedChangesShareTheirFateWithTheMark() throws IOException {
+    var caller = shop.getBean(TransactionTemplate.class);
+    for (boolean commits : List.of(false, true)) {
+      caller.executeWithoutResult(
+          status -> {
+            jobs.plain(++tick, () -> entities.persist(new Shop.Invoice("commits: " + commits)));
+            if (!commits) {
+              status.setRollbackOnly();
+            }
+          });
+      assertThat(wasDue()).isEqualTo(!commits);
     }
-    for (Runnable body : List.of(losesWrite, () -> charge(-1))) {
-      assertThatThrownBy(() -> jobs.own(++tick, () -> assertThatThrownBy(() -> apart(body))))
-          .hasMessageContaining("tried to write");
-      assertThat(wasDue()).isTrue();
-    }
+    assertThat(Admin.stored()).containsExactly("commits: true");
   }
 
   @Case
@@ -293,12 +294,6 @@ final class JobCases extends Cases {
           jobs.read(++tick, () -> save("joined"));
           status.setRollbackOnly();
         });
-    assertThat(wasDue()).isTrue();
-    Runnable catches = () -> assertThatThrownBy(this::failApart);
-    inTransaction(
-        () ->
-            assertThatThrownBy(() -> jobs.read(++tick, catches))
-                .hasMessageContaining("tried to write"));
     assertThat(wasDue()).isTrue();
     assertThat(Admin.stored()).containsExactly("apart");
   }

@@ -12,7 +12,10 @@ import java.sql.SQLException;
 import java.time.Duration;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.function.Consumer;
+import java.util.function.Function;
+import java.util.logging.Logger;
 import javax.sql.DataSource;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.postgresql.ds.PGSimpleDataSource;
@@ -23,6 +26,7 @@ import org.springframework.context.ApplicationContext;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
+import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
 import org.springframework.transaction.support.TransactionTemplate;
 
@@ -68,6 +72,68 @@ final class SetupCases extends Cases {
     }
     assertStartFails("fence.lease must be a duration", pool(), "fence.lease=30");
     assertStartFails("maxConnections must be at least 3", pool(), "fence.max-connections=2");
+  }
+
+  @Case
+  void callsTakeTurnsUnlessThePropertyAllowsAnotherConnection() {
+    var warnings = new CopyOnWriteArrayList<String>();
+    Logger logger = Logger.getLogger("fencedb");
+    logger.setFilter(event -> warnings.add(event.getMessage()));
+    try {
+      behindABlockedCall(
+          "fence.namespace=turns",
+          second -> {
+            waitUntil(
+                () ->
+                    warnings.stream()
+                        .anyMatch(line -> line.matches("calls-queued.*fence.max-connections.*")));
+            assertThat(second).isNotDone();
+          });
+    } finally {
+      logger.setFilter(null);
+    }
+    behindABlockedCall(
+        "fence.max-connections=3",
+        second -> assertThat(second).succeedsWithin(Duration.ofMinutes(1)));
+  }
+
+  /** Holds up a session's first query, and gives the check a call for another key. */
+  private static void behindABlockedCall(String property, Consumer<CompletableFuture<Void>> check) {
+    var blocked = new CompletableFuture<Boolean>();
+    var freed = new CompletableFuture<Boolean>();
+    MethodInterceptor gate =
+        call -> {
+          if (call.getMethod().getName().equals("prepareStatement") && blocked.complete(true)) {
+            freed.join();
+          }
+          return call.proceed();
+        };
+    HikariDataSource pool = pool();
+    pool.setDataSource(
+        new DelegatingDataSource(unpooled()) {
+          @Override
+          public Connection getConnection(String user, String password) throws SQLException {
+            var proxies = new ProxyFactory(Connection.class, gate);
+            proxies.setTarget(super.getConnection(user, password));
+            return (Connection) proxies.getProxy();
+          }
+        });
+    try (var context = start(pool, property)) {
+      Fence fence = context.getBean(Fence.class);
+      Function<String, CompletableFuture<Void>> call =
+          key ->
+              CompletableFuture.runAsync(
+                  () -> fence.key("app", key).acquire(_ -> {}), Thread::startVirtualThread);
+      CompletableFuture<Void> first = call.apply("blocked");
+      blocked.join();
+      CompletableFuture<Void> second = call.apply("free");
+      try {
+        check.accept(second);
+      } finally {
+        freed.complete(true);
+      }
+      CompletableFuture.allOf(first, second).join();
+    }
   }
 
   @Case

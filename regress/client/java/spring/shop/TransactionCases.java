@@ -3,7 +3,6 @@ package shop;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import fencedb.FenceException;
 import fencedb.FenceException.Refused;
 import jakarta.persistence.EntityManager;
 import java.util.List;
@@ -100,24 +99,19 @@ final class TransactionCases extends Cases {
   }
 
   @Case
-  void aJobStaysDueIfItSwallowsAFailedWrite() {
-    assertThatThrownBy(
-            () ->
-                billing.job(
-                    "swallows",
-                    () -> {
-                      shop.getBean(TransactionTemplate.class)
-                          .executeWithoutResult(
-                              status -> {
-                                invoices.saveAndFlush(new Shop.Invoice("undone"));
-                                status.setRollbackOnly();
-                              });
-                      invoices.count();
-                    }))
-        .isInstanceOf(FenceException.class);
+  void aJobIsDoneAlthoughItRollsBackATrialWrite() {
+    billing.job(
+        "trial",
+        () ->
+            shop.getBean(TransactionTemplate.class)
+                .executeWithoutResult(
+                    status -> {
+                      invoices.saveAndFlush(new Shop.Invoice("undone"));
+                      status.setRollbackOnly();
+                    }));
     waitForRelease();
-    billing.job("swallows", () -> save("again"));
-    assertThat(Admin.stored()).containsExactly("again");
+    billing.job("trial", () -> save("again"));
+    assertThat(Admin.stored()).isEmpty();
   }
 
   @Case

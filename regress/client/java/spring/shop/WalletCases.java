@@ -291,6 +291,29 @@ final class WalletCases extends Cases {
   }
 
   @Case
+  void aJobThatCatchesStaleObjectIsDoneOnlyAfterAnotherStatement() {
+    Runnable catchesStale =
+        () -> {
+          wallet().balance++;
+          deposit();
+          assertThatThrownBy(() -> wallets.run(1, () -> {})).isInstanceOf(StaleObject.class);
+        };
+    Runnable refreshes =
+        () -> {
+          catchesStale.run();
+          inTransaction(() -> entities.refresh(wallet()));
+          wallets.run(1, () -> wallet().balance++);
+        };
+    assertThatThrownBy(() -> request(() -> billing.job("stale", catchesStale)))
+        .hasMessageContainingAll("is not done, because", "from before the key");
+    waitForRelease();
+    request(() -> billing.job("stale", refreshes));
+    waitForRelease();
+    billing.job("stale", () -> fail("the job has run again"));
+    assertThat(stored("balance")).isEqualTo("101");
+  }
+
+  @Case
   void aRefusalLeavesEveryEntityAsItWas() {
     request(
         () -> {

@@ -1,6 +1,5 @@
 package fencedb;
 
-import fencedb.HookedStep.Ending;
 import java.sql.SQLException;
 import java.sql.Savepoint;
 import java.sql.Statement;
@@ -18,16 +17,19 @@ final class AssertedStatement {
   static @Nullable Object execute(
       OpenTransaction transaction, Control control, @Nullable Statement statement, Call call)
       throws SQLException {
-    transaction.beginStatement(control, statement);
+    for (HookedTransaction part : transaction.parts) {
+      if (part.isUndoneBy(control)) {
+        part.beforeRollback();
+      }
+    }
+    transaction.beginStatement(statement);
     try {
       prepare(transaction, control);
       Object result = call.call();
       transaction.follow(
-          result instanceof Savepoint set ? Control.of(control.kind(), set) : control,
-          statement != null && RowCounts.hasChangedRows(control, statement, result));
+          result instanceof Savepoint set ? Control.of(control.kind(), set) : control);
       return result;
     } catch (SQLException e) {
-      transaction.failed(SqlErrors.stateOf(e), control.isChange().contains(true));
       throw transaction.explain(e);
     } finally {
       transaction.endStatement();
@@ -36,15 +38,11 @@ final class AssertedStatement {
 
   private static void prepare(OpenTransaction transaction, Control control) throws SQLException {
     switch (control.kind()) {
-      case STATEMENT, SAVEPOINT, ROLE -> {
+      case STATEMENT, FETCH, SAVEPOINT, ROLE -> {
         RoundTrip trip = new RoundTrip();
         transaction.parts.forEach(part -> part.addAssertionIfDue(trip));
         trip.send(transaction.connection);
       }
-      case ROLLBACK_TO ->
-          transaction.parts.stream()
-              .filter(part -> part.isUndoneBy(control) && !part.isReadOnly())
-              .forEach(part -> part.beforeRollback(Ending.ROLLBACK));
       default -> {} // SET and LOCK go first, because an assertion takes the snapshot.
     }
   }

@@ -1,7 +1,5 @@
 package fencedb;
 
-import java.util.function.Consumer;
-
 /**
  * The role with which a transaction has asserted its job. After SET ROLE, the transaction returns
  * to it for the mark, because the new role may not be allowed to call Fence.
@@ -27,18 +25,13 @@ final class AssertingRole {
   }
 
   /**
-   * Adds statements in this role, if there are any. The application's role then returns, because
-   * its deferred triggers run at the COMMIT.
+   * Adds statements in this role. The application's role then returns, because its deferred
+   * triggers run at the COMMIT.
    */
-  void addAround(RoundTrip trip, Consumer<RoundTrip> addStatements) {
-    RoundTrip inner = new RoundTrip();
-    addStatements.accept(inner);
-    if (inner.isEmpty()) {
-      return;
-    }
+  void addAround(RoundTrip trip, Runnable addStatements) {
     trip.add(KEEP, RoundTrip.NO_PARAMETERS, row -> {});
     trip.add(BECOME.formatted("?"), RoundTrip.text(roles), row -> {});
-    trip.addAll(inner);
+    addStatements.run();
     trip.add(
         BECOME.formatted("pg_catalog.current_setting('fencedb.roles')"),
         RoundTrip.NO_PARAMETERS,

@@ -69,7 +69,7 @@ final class Calls {
   }
 
   private void giveTurns() {
-    while (!repeats.isEmpty() && turnsTaken < Math.max(pool.mostFurther() / 2, 1)) {
+    while (!repeats.isEmpty() && turnsTaken < Math.max(pool.mostFurther / 2, 1)) {
       turnsTaken++;
       enqueue(repeats.remove());
     }

@@ -16,12 +16,8 @@ import java.util.regex.Pattern;
  * What a text of SQL does to its transaction. Whether it is asserted never depends on its verb.
  *
  * @param savepoint the name or the driver's object of the savepoint that it concerns, or ""
- * @param statements how many of its statements can write
- * @param isChange for each statement, whether it is an INSERT, UPDATE, DELETE or MERGE
- * @param texts its SQL, which is empty for a call such as that of a large object
  */
-record Control(
-    Kind kind, Object savepoint, int statements, List<Boolean> isChange, Set<String> texts) {
+record Control(Kind kind, Object savepoint) {
   /** The first pattern that fits a statement's start decides. Unquoted words are in lower case. */
   enum Kind {
     BEGIN("begin|start"),
@@ -31,6 +27,7 @@ record Control(
     ROLLBACK_TO("rollback (work |transaction )?to"),
     ROLLBACK("rollback(?! prepared)|abort"),
     COMMIT("commit(?! prepared)|end"),
+    FETCH("(?!)"),
     MIXED("(?!)"),
     // Only these may share a text, which then has the kind that stands last here.
     SETTING("reset|set(?! constraints | (local |session )*(role|authorization) )"),
@@ -45,13 +42,12 @@ record Control(
     }
   }
 
-  static final Control STATEMENT = new Control(Kind.STATEMENT, "", 1, List.of(false), Set.of());
+  static final Control STATEMENT = new Control(Kind.STATEMENT, "");
 
   /** More rows of a statement that has already begun. */
-  static final Control FETCH = new Control(Kind.STATEMENT, "");
+  static final Control FETCH = new Control(Kind.FETCH, "");
 
-  private static final Control CHANGE = new Control(Kind.STATEMENT, "", 1, List.of(true), Set.of());
-  private static final Set<String> CHANGING_VERBS = Set.of("insert", "update", "delete", "merge");
+  private static final Set<String> COMMON_VERBS = Set.of("select", "insert", "update", "delete");
   private static final int DECIDING_WORDS = 5;
   private static final String LETTER = "A-Za-z_\\x{80}-\\x{10FFFF}";
   private static final Pattern COMMENT_MARK = Pattern.compile("/\\*|\\*/");
@@ -70,25 +66,11 @@ record Control(
               "\\S"),
           Pattern.DOTALL);
 
-  Control(Kind kind, Object savepoint) {
-    this(kind, savepoint, 0, List.of(false), Set.of());
-  }
-
   /** Reads the texts of one execution. Only a batch has several. */
   static Control of(List<String> texts) {
     Map<String, Control> read = new HashMap<>(); // A prepared batch repeats one text.
-    Control all =
-        together(texts.stream().map(text -> read.computeIfAbsent(text, Control::ofText)).toList());
-    return new Control(all.kind, all.savepoint, all.statements, all.isChange, read.keySet());
-  }
-
-  /** Whether it can write although no row count shows that, as COPY and a function can. */
-  boolean mayHideWrite() {
-    return texts.isEmpty()
-        || texts.stream()
-            .flatMap(text -> split(text, Integer.MAX_VALUE).stream())
-            .filter(words -> ofWords(words).equals(STATEMENT))
-            .anyMatch(words -> !PlainReads.isOne(words));
+    return together(
+        texts.stream().map(text -> read.computeIfAbsent(text, Control::ofText)).toList());
   }
 
   static Control of(Kind kind, Savepoint savepoint) {
@@ -100,14 +82,12 @@ record Control(
   }
 
   private static Control ofText(String text) {
-    return together(split(text, DECIDING_WORDS).stream().map(Control::ofWords).toList());
+    return together(split(text).stream().map(Control::ofWords).toList());
   }
 
   private static Control ofWords(List<String> words) {
-    if (CHANGING_VERBS.contains(words.get(0))) {
-      return CHANGE;
-    } else if (words.get(0).equals("select")) {
-      return STATEMENT; // The most common verb would otherwise try every pattern.
+    if (COMMON_VERBS.contains(words.get(0))) {
+      return STATEMENT; // They would otherwise try every pattern.
     }
     String start = String.join(" ", words) + " ";
     for (Kind kind : Kind.values()) {
@@ -128,29 +108,21 @@ record Control(
       return parts.isEmpty() ? STATEMENT : parts.get(0);
     }
     List<Kind> kinds = parts.stream().map(Control::kind).toList();
-    if (Collections.min(kinds).compareTo(Kind.MIXED) <= 0) {
-      return new Control(Kind.MIXED, "");
-    }
-    return new Control(
-        Collections.max(kinds),
-        "",
-        parts.stream().mapToInt(Control::statements).sum(),
-        parts.stream().flatMap(part -> part.isChange.stream()).toList(),
-        Set.of());
+    boolean isMixed = Collections.min(kinds).compareTo(Kind.MIXED) <= 0;
+    return new Control(isMixed ? Kind.MIXED : Collections.max(kinds), "");
   }
 
-  /** Returns the first words of each statement. Its main verb stands in the place of a WITH. */
-  private static List<List<String>> split(String text, int mostWords) {
+  /** Returns the first words of each statement. */
+  private static List<List<String>> split(String text) {
     List<List<String>> statements = new ArrayList<>();
     List<String> words = new ArrayList<>();
     Matcher tokens = TOKEN.matcher(text);
     String previous = "";
-    int depth = 0; // This counts the open parentheses.
     // The END of a function's BEGIN ATOMIC commits nothing.
     boolean inBody = false;
     int lastSemicolon = text.lastIndexOf(';');
     // The rest of the last statement cannot change the result, so it is not read.
-    for (int at = 0; !(at > lastSemicolon && isDecided(words, mostWords)) && tokens.find(at); ) {
+    for (int at = 0; (at <= lastSemicolon || words.size() < DECIDING_WORDS) && tokens.find(at); ) {
       String token = tokens.group();
       at = token.equals("/*") ? endOfComment(text, tokens.end()) : tokens.end();
       if (token.equals("/*") || token.startsWith("--")) {
@@ -165,29 +137,14 @@ record Control(
       if (word.equals(";") && !inBody) {
         statements.add(words);
         words = new ArrayList<>();
-      } else if (words.size() < mostWords) {
+      } else if (words.size() < DECIDING_WORDS) {
         words.add(word);
       }
-      if (depth == 0 && previous.equals(")")) {
-        replaceWithByVerb(words, word);
-      }
-      depth += word.equals("(") ? 1 : word.equals(")") ? -1 : 0;
       previous = word;
     }
     statements.add(words);
     statements.removeIf(List::isEmpty);
     return statements;
-  }
-
-  private static boolean isDecided(List<String> words, int mostWords) {
-    return words.size() == mostWords && !words.get(0).equals("with");
-  }
-
-  /** Takes the word after a closing parenthesis. Within a WITH clause, that is AS or a comma. */
-  private static void replaceWithByVerb(List<String> words, String word) {
-    if (words.indexOf("with") == 0 && !word.matches("as|,")) {
-      words.set(0, CHANGING_VERBS.contains(word) ? word : "select");
-    }
   }
 
   /** Finds the end of a block comment, which may contain others. */

@@ -6,6 +6,7 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Objects;
 import java.util.concurrent.Executor;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.jspecify.annotations.Nullable;
@@ -68,6 +69,11 @@ final class CurrentBlock {
     return List.copyOf(blocks);
   }
 
+  /** The jobs of the current blocks. */
+  static List<Job> jobs() {
+    return all().stream().map(block -> block.hold.job).filter(Objects::nonNull).toList();
+  }
+
   /** Calls an action with these blocks current, and no others. */
   static <T extends @Nullable Object, E extends Throwable> T within(
       List<CurrentBlock> blocks, Fence.Call<T, E> action) throws E {
@@ -124,17 +130,18 @@ final class CurrentBlock {
   }
 
   /** Returns the job that the work may finish. */
-  Job requireJob() throws SQLException {
+  Job job() {
     Job running = hold.job;
     if (running == null) {
       throw new IllegalStateException("finish needs a job, but " + lease().name + " has none");
     }
-    require();
     return running;
   }
 
   void finish(Connection connection) throws SQLException {
-    Job running = requireJob();
+    Job running = job();
+    running.expectFinish();
+    require();
     try {
       running.finish(connection);
     } catch (SQLException e) {
@@ -165,7 +172,7 @@ final class CurrentBlock {
     ENTRIES.set(
         ENTRIES.get().stream().filter(one -> one.isCarried || !one.block.isEnded()).toList());
     try {
-      if (job != null && (job.isMarked() || (failure == null && job.isFinishedByWork()))) {
+      if (job != null && (job.isMarked() || (failure == null && job.isMarkedByTransaction()))) {
         return; // The run counts, whatever has happened since.
       }
       // A refusal in place of an unknown outcome would invite a retry that writes twice.
@@ -178,7 +185,13 @@ final class CurrentBlock {
         }
       }
       if (failure == null && job != null) {
-        job.workReturned(hold.openSteps());
+        for (Hold outer : enclosing) {
+          Refused loss = outer.lease.loss();
+          if (loss != null) {
+            throw Errors.copy(loss);
+          }
+        }
+        job.workReturned(hold.openParts());
       }
     } finally {
       hold.exit();

@@ -20,10 +20,10 @@ final class Dialer {
   private final AtomicInteger hanging = new AtomicInteger();
   private @Nullable FenceException failure;
   private volatile long failedAt = -Timing.FOREVER;
+  private volatile long connectedAt;
   private volatile long pause;
   private volatile long refusedSince = Timing.FOREVER;
   private volatile @Nullable String host; // null until the first connection
-  private volatile boolean mayBorrow;
 
   Dialer(Fence.Connector connector, Timing timing) {
     this.connector = connector;
@@ -35,9 +35,8 @@ final class Dialer {
     return new Dialer(connector, timing);
   }
 
-  /** Whether the connector has returned a wrapped connection, as a pool does. */
-  boolean mayBorrow() {
-    return mayBorrow;
+  long connectedAt() {
+    return connectedAt;
   }
 
   long failedAt() {
@@ -70,6 +69,7 @@ final class Dialer {
       }
       try {
         Connection connection = attempt();
+        connectedAt = Clock.now();
         failure = null;
         pause = 0;
         refusedSince = Timing.FOREVER;
@@ -106,7 +106,6 @@ final class Dialer {
           "in Spring Boot, spring.autoconfigure.exclude=fencedb.spring.FenceAutoConfiguration runs"
               + " the application with nothing fenced");
       connection.setAutoCommit(true);
-      mayBorrow = !PgjdbcAdapter.isUnwrapped(connection);
       Matcher hosts = HOSTS.matcher(String.valueOf(connection.getMetaData().getURL()));
       host = hosts.find() ? " at " + Text.escaped(hosts.group(1)) : "";
       if (!result.complete(connection)) {

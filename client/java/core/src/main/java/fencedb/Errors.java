@@ -68,9 +68,12 @@ final class Errors {
   static boolean isRefusedLogin(Throwable error) {
     String state = Objects.toString(state(error), "");
     if (!field(error, "Severity").isEmpty()) {
-      return state.equals("08P01")
-          ? REFUSED_BY_POOLER.matcher(describe(error)).find()
-          : !(is(BROKEN, state) || is(TRANSIENT, state) || state.equals("XX000"));
+      return switch (state) {
+        case "08P01" -> REFUSED_BY_POOLER.matcher(describe(error)).find();
+        // Neon's proxy has one code for its outages and for a wrong password.
+        case "XX000" -> describe(error).contains("authentication failed");
+        default -> !is(BROKEN, state) && !is(TRANSIENT, state);
+      };
     }
     if (state.equals("08006")
         && causes(error)

@@ -19,10 +19,8 @@ import org.jspecify.annotations.Nullable;
  * A session that takes keys and renews their leases. One serves all threads of an application. It
  * logs to the {@link System.Logger} {@code fencedb}.
  *
- * <p>It opens two connections at its first use. While calls for different keys have to wait for
- * each other, it opens up to seven more, and closes those after 5 seconds without use. If the
- * connector returns anything but the driver's own connections, they may be a pool's. The session
- * then stays at two, unless you give it {@code maxConnections}.
+ * <p>It opens two connections at its first use, and its calls take turns on one of them. If many
+ * callers share it, as when each request takes a key, give it {@code maxConnections}.
  *
  * <pre>{@code
  * var fence = new Fence(() -> DriverManager.getConnection(url));
@@ -69,13 +67,15 @@ public final class Fence implements AutoCloseable {
   }
 
   /**
-   * Creates a session with a limit on its connections. It does not connect yet.
+   * Creates a session for many callers. It does not connect yet. While calls for different keys
+   * wait for each other, it opens further connections, and closes those after 5 seconds without
+   * use.
    *
    * @param connector opens its connections
    * @param lease as for {@link #Fence(Connector, Duration, String)}
    * @param label as for {@link #Fence(Connector, Duration, String)}
    * @param maxConnections the most connections that it has at once, which is at least 3. The other
-   *     constructors allow 9.
+   *     constructors allow 2.
    * @throws IllegalArgumentException if an argument is out of range
    */
   public Fence(Connector connector, Duration lease, @Nullable String label, int maxConnections) {
@@ -173,8 +173,8 @@ public final class Fence implements AutoCloseable {
 
   /**
    * Asserts the current owners in a transaction at once, for an ORM that may flush the block's
-   * changes after its end. The transaction then keeps their keys, and a job counts it as a write if
-   * it rolls back. In autocommit or outside a block, this does nothing.
+   * changes after its end. The transaction then keeps their keys, and a job that leaves it open is
+   * done only if it commits. In autocommit or outside a block, this does nothing.
    *
    * @param connection the transaction's connection
    * @return whether the connection comes from {@link #followOwner}. If not, nothing is asserted.
@@ -190,15 +190,15 @@ public final class Fence implements AutoCloseable {
 
   /**
    * Leaves a job's mark to a transaction, for a framework that runs the job's work in one. Its
-   * COMMIT then carries the mark, also after SET ROLE. The job stays due if it rolls back, or if
-   * all writes of the job have failed. If the work has called {@link Owner#finish}, that decides
-   * instead. This sends nothing.
+   * COMMIT then carries the mark, also after SET ROLE. The job stays due if it rolls back. If the
+   * work has called {@link Owner#finish}, that decides instead. This sends nothing.
    *
    * @param owner the job's owner
    * @param connection the transaction's connection
    * @return whether the connection comes from {@link #followOwner}. If not, nothing changes.
    * @throws SQLException if the connection is in autocommit, or the key is known to be lost
-   * @throws FenceException if the thread is interrupted. Roll back then, as the job stays due.
+   * @throws FenceException if the job must stay due, as when the thread is interrupted. Roll back
+   *     then.
    * @throws IllegalStateException if the owner runs no job
    */
   public static boolean finishAtCommit(Owner owner, Connection connection) throws SQLException {
@@ -207,6 +207,16 @@ public final class Fence implements AutoCloseable {
     }
     connection.unwrap(HookedConnection.class).finishAtCommit(owner.block);
     return true;
+  }
+
+  /**
+   * Tells the current jobs that a framework has refused a part of their work, as Fence's module for
+   * Spring Boot does for a stale entity. They stay due unless a statement succeeds afterwards.
+   *
+   * @param error what the work is about to get
+   */
+  public static void refusedWork(Throwable error) {
+    CurrentBlock.jobs().forEach(job -> job.workRefused(Errors.describe(error)));
   }
 
   /**

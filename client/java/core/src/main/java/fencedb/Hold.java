@@ -16,7 +16,7 @@ final class Hold {
   private volatile boolean wasRefused;
 
   // This object's monitor guards these. No thread holds it while waiting for the database.
-  private final List<OpenStep> open = new ArrayList<>();
+  private final List<OpenPart> open = new ArrayList<>();
   private int blocks = 1;
   private Runnable cancelWatch = () -> {};
 
@@ -71,15 +71,15 @@ final class Hold {
     leave(() -> blocks--);
   }
 
-  synchronized void add(OpenStep step) {
-    open.add(step);
+  synchronized void add(OpenPart part) {
+    open.add(part);
   }
 
-  void remove(OpenStep step) {
-    leave(() -> open.remove(step));
+  void remove(OpenPart part) {
+    leave(() -> open.remove(part));
   }
 
-  synchronized List<OpenStep> openSteps() {
+  synchronized List<OpenPart> openParts() {
     return List.copyOf(open);
   }
 
@@ -107,7 +107,7 @@ final class Hold {
 
   private void endIfIdle() {
     synchronized (this) {
-      long idle = open.stream().mapToLong(OpenStep::idleFor).min().orElse(0);
+      long idle = open.stream().mapToLong(OpenPart::idleFor).min().orElse(0);
       if (blocks > 0 || idle < lease.session.timing.lease()) {
         watchIdleness(lease.session.timing.lease() - idle);
         return;

@@ -1,10 +1,10 @@
 package fencedb;
 
 import fencedb.AssertedStatement.Call;
-import fencedb.HookedStep.Ending;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.Set;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
@@ -14,6 +14,8 @@ import org.jspecify.annotations.Nullable;
  * an owner and which transaction it belongs to, because blocks come and go.
  */
 final class HookedConnection {
+  // In a transaction, VACUUM fails with the first, and a procedure that commits with the second.
+  private static final Set<String> NEEDS_AUTOCOMMIT = Set.of("25001", "2D000");
 
   private final Connection connection;
   // Threads may share a connection, and no call may slip into another's added transaction.
@@ -31,6 +33,9 @@ final class HookedConnection {
     lock.lock();
     try {
       return isConcerned() ? fenced.call() : call.call();
+    } catch (SQLException e) {
+      CurrentBlock.jobs().forEach(job -> job.statementFailed(SqlErrors.stateOf(e)));
+      throw e;
     } finally {
       lock.unlock();
     }
@@ -86,12 +91,11 @@ final class HookedConnection {
       Object result = AssertedStatement.execute(join(), control, statement, call);
       commitAsserted();
       return result;
-    } catch (RuntimeException | Error e) {
-      failJobs("");
-      throw e;
+    } catch (SQLException e) {
+      throw NEEDS_AUTOCOMMIT.contains(SqlErrors.stateOf(e)) ? refusedByHook(e) : e;
     } finally {
       if (transaction != null) {
-        rollBackOrAbort(Ending.ROLLBACK);
+        rollBackOrAbort();
       }
       SqlErrors.attempt(() -> connection.setAutoCommit(true));
       SqlErrors.attempt(() -> setFetchSize(statement, fetchSize));
@@ -148,7 +152,7 @@ final class HookedConnection {
           OpenTransaction open = transaction;
           if (open != null) {
             for (CurrentBlock block : CurrentBlock.all()) {
-              open.join(block).step.ifPresent(HookedStep::enlist);
+              open.join(block).enlist();
             }
           }
           return null;
@@ -157,11 +161,12 @@ final class HookedConnection {
 
   /** Makes the open transaction the job's own. This sends nothing. */
   void finishAtCommit(CurrentBlock block) throws SQLException {
-    block.requireJob().requireUninterrupted();
+    Job job = block.job();
+    block.require();
     lock.lock();
     try {
       Job.requireTransaction(connection);
-      join().join(block).step.ifPresent(HookedStep::finishAtCommit);
+      job.finishAtCommit(join().join(block));
     } finally {
       lock.unlock();
     }
@@ -197,13 +202,11 @@ final class HookedConnection {
 
   private void commitAsserted() throws SQLException {
     boolean hasCommitted = false;
-    String sqlState = "";
     try {
       require();
       AssertedCommit.send(join());
       hasCommitted = true;
     } catch (SQLException e) {
-      sqlState = SqlErrors.stateOf(e);
       if (e.getCause() instanceof FenceException.Refused refusal) {
         throw new SQLException(
             "the transaction was rolled back: " + e.getMessage(), e.getSQLState(), refusal);
@@ -213,17 +216,15 @@ final class HookedConnection {
       if (hasCommitted) {
         end();
       } else {
-        fail(sqlState);
-        rollBackOrAbort(Ending.ROLLBACK);
+        rollBackOrAbort();
       }
     }
   }
 
   /** Ends the transaction in any case, because the next setAutoCommit(true) would commit it. */
-  private void rollBackOrAbort(Ending ending) {
+  private void rollBackOrAbort() {
     try {
       rollBack(
-          ending,
           () -> {
             connection.rollback();
             return null;
@@ -234,12 +235,12 @@ final class HookedConnection {
   }
 
   /** Rolls back. A broken connection's error is dropped, because it would hide the first error. */
-  @Nullable Object rollBack(Ending ending, Call call) throws SQLException {
+  @Nullable Object rollBack(Call call) throws SQLException {
     lock.lock();
     OpenTransaction open = transaction;
     try {
       if (open != null) {
-        open.parts.forEach(part -> part.beforeRollback(ending));
+        open.parts.forEach(HookedTransaction::beforeRollback);
       }
       return call.call();
     } catch (SQLException e) {
@@ -260,13 +261,13 @@ final class HookedConnection {
   /** Neither an abort nor another thread's close may wait for the statement that it is to end. */
   @Nullable Object close(Call call, boolean isAbort) throws SQLException {
     if (!isAbort && !lock.isLocked()) {
-      return rollBack(Ending.CLOSE, call);
+      return rollBack(call);
     }
     call.call();
     OpenTransaction open = transaction;
     if (open != null) {
       SqlErrors.attempt(() -> connection.abort(Runnable::run));
-      rollBackOrAbort(Ending.CLOSE);
+      rollBackOrAbort();
     }
     return null;
   }
@@ -304,13 +305,6 @@ final class HookedConnection {
     return open;
   }
 
-  private void fail(String sqlState) {
-    OpenTransaction open = transaction;
-    if (open != null) {
-      open.failed(sqlState, false);
-    }
-  }
-
   private void end() {
     OpenTransaction open = transaction;
     transaction = null;
@@ -320,16 +314,12 @@ final class HookedConnection {
   }
 
   private static SQLException reject(String message) {
-    failJobs("25000");
-    return SqlErrors.error("25000", message);
+    return refusedByHook(SqlErrors.error("25000", message));
   }
 
-  /** Tells the current jobs of a call that could not even be sent, which may have been a write. */
-  static void failJobs(String sqlState) {
-    for (CurrentBlock block : CurrentBlock.all()) {
-      if (block.hold.job != null) {
-        block.hold.job.note(steps -> steps.withFailure(sqlState));
-      }
-    }
+  /** Keeps the current jobs due, because the statement would have run without the hook. */
+  private static SQLException refusedByHook(SQLException error) {
+    CurrentBlock.jobs().forEach(job -> job.statementRefused(Errors.describe(error)));
+    return error;
   }
 }

@@ -1,14 +1,14 @@
 package fencedb;
 
-import fencedb.HookedStep.Ending;
+import fencedb.Control.Kind;
+import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Optional;
 
 /**
  * One owner's part in one transaction, which is whether the transaction has asserted that owner.
  */
-final class HookedTransaction implements OpenStep {
+final class HookedTransaction implements OpenPart {
   /**
    * The first statement leads from UNASSERTED to one of the others. A rollback to a savepoint that
    * is older than the assertion leads back, and so does whatever may end READ_ONLY.
@@ -19,11 +19,8 @@ final class HookedTransaction implements OpenStep {
     READ_ONLY
   }
 
-  /** A savepoint after the assertion, and whether the work had changed rows before it. */
-  private record Savepoint(Object name, boolean hadWritten) {}
-
   // The server says which transaction is read-only, because the driver's flag can be wrong.
-  static final String IF_WRITABLE =
+  private static final String IF_WRITABLE =
       " WHERE pg_catalog.current_setting('transaction_read_only') = 'off'";
   // The ID comes last, because the SQL edition has a short path for a transaction without one. It
   // shares a column with the empty result, because prepareThreshold=-1 can lose a second column.
@@ -35,25 +32,35 @@ final class HookedTransaction implements OpenStep {
 
   final Hold hold;
 
-  /** What the transaction means for the owner's job, if the owner runs one. */
-  final Optional<HookedStep> step;
-
   private final OpenTransaction transaction;
   private final Runnable stopListening;
-  private final List<Savepoint> laterSavepoints = new ArrayList<>();
+  private final List<Object> laterSavepoints = new ArrayList<>();
   private final AssertingRole role = new AssertingRole();
   private volatile State state = State.UNASSERTED;
+  private volatile boolean isEnlisted;
+  private volatile boolean hasSucceeded; // A statement has.
+  private boolean hasStoredMark;
 
   HookedTransaction(Hold hold, OpenTransaction transaction) {
     this.hold = hold;
     this.transaction = transaction;
-    step = Optional.ofNullable(hold.job).map(job -> new HookedStep(job, transaction.connection));
     stopListening = hold.lease.onLoss(() -> transaction.stop(hold.lease.session.timing));
   }
 
   @Override
-  public boolean isReadOnly() {
-    return state == State.READ_ONLY;
+  public Stake stake() {
+    if (state == State.READ_ONLY) {
+      return Stake.NONE;
+    } else if (!transaction.isIdle() || hold.lease.loss() != null) {
+      return Stake.WRITES; // The connection is busy or about to end, so it cannot be asked.
+    }
+    try {
+      return WriteLocks.areHeldBy(transaction.connection) || isEnlisted
+          ? Stake.WRITES
+          : Stake.READS;
+    } catch (SQLException e) {
+      return hasSucceeded ? Stake.ABORTED : Stake.NONE;
+    }
   }
 
   @Override
@@ -61,14 +68,9 @@ final class HookedTransaction implements OpenStep {
     return transaction.idleFor();
   }
 
-  @Override
-  public void workReturned() {
-    step.ifPresent(HookedStep::workReturned);
-  }
-
-  @Override
-  public JobSteps ifCommitted(JobSteps steps) {
-    return step.map(one -> one.ifCommitted(steps)).orElse(steps);
+  /** Notes that a framework may hold changes that it has not sent, which a rollback would lose. */
+  void enlist() {
+    isEnlisted = true;
   }
 
   void addAssertionIfDue(RoundTrip trip) {
@@ -82,7 +84,7 @@ final class HookedTransaction implements OpenStep {
             laterSavepoints.clear();
             hold.lease.progress();
           });
-      if (step.isPresent() && !transaction.isForOneStatement) {
+      if (hold.job != null && !transaction.isForOneStatement) {
         role.addQuestion(trip);
       }
     }
@@ -90,51 +92,52 @@ final class HookedTransaction implements OpenStep {
 
   /** Asserts again, so that safety does not depend on how well the hook has followed savepoints. */
   void addToCommit(RoundTrip trip) {
-    if (transaction.hasSetRole() && state == State.ASSERTED) {
-      // That role may not be allowed to call Fence. The server still checks the first assertion.
-      step.ifPresent(one -> role.addAround(trip, one::addToCommit));
-    } else {
-      // In the hook's own transaction, no savepoint of the application precedes the assertion.
-      if (!transaction.isForOneStatement || state != State.ASSERTED) {
-        trip.add(ASSERT, hold.lease::bind, id -> {});
+    // The new role may not be allowed to call Fence. The server still checks the first assertion.
+    boolean hasOtherRole = transaction.hasSetRole() && state == State.ASSERTED;
+    // In the hook's own transaction, no savepoint of the application precedes the assertion.
+    if (!hasOtherRole && (!transaction.isForOneStatement || state != State.ASSERTED)) {
+      trip.add(ASSERT, hold.lease::bind, id -> {});
+    }
+    Job job = hold.job;
+    if (job != null && job.isCarriedBy(this)) {
+      Runnable addMark =
+          () -> trip.add(Job.FINISH + IF_WRITABLE, job::bind, row -> hasStoredMark = row != null);
+      if (hasOtherRole) {
+        role.addAround(trip, addMark);
+      } else {
+        addMark.run();
       }
-      step.ifPresent(one -> one.addToCommit(trip));
     }
   }
 
   boolean isUndoneBy(Control control) {
-    return control.kind() == Control.Kind.ROLLBACK_TO && indexOfSavepoint(control) < 0;
+    return control.kind() == Kind.ROLLBACK_TO && indexOfSavepoint(control) < 0;
   }
 
   private int indexOfSavepoint(Control control) {
-    int at = laterSavepoints.size() - 1;
-    while (at >= 0 && !laterSavepoints.get(at).name.equals(control.savepoint())) {
-      at--;
-    }
-    return at;
+    return laterSavepoints.lastIndexOf(control.savepoint());
   }
 
   /** Follows a statement that has succeeded. */
-  void follow(Control control, boolean hasChangedRows) {
-    if (!control.equals(Control.FETCH)) {
+  void follow(Control control) {
+    if (control.kind() != Kind.FETCH) {
       hold.lease.progress();
     }
-    step.ifPresent(one -> one.succeeded(hasChangedRows));
     // A setting, or the end of a savepoint, can make a transaction writable again.
-    if (isUndoneBy(control) || (isReadOnly() && control.kind() != Control.Kind.STATEMENT)) {
+    boolean isQuery = control.kind() == Kind.STATEMENT || control.kind() == Kind.FETCH;
+    if (isUndoneBy(control) || (state == State.READ_ONLY && !isQuery)) {
       state = State.UNASSERTED;
     }
     switch (control.kind()) {
-      case SAVEPOINT ->
-          laterSavepoints.add(
-              new Savepoint(control.savepoint(), step.filter(HookedStep::hasWritten).isPresent()));
-      case RELEASE -> forgetSavepointsFrom(Math.max(indexOfSavepoint(control), 0));
-      case ROLLBACK_TO -> {
-        int at = indexOfSavepoint(control);
-        step.ifPresent(
-            one -> one.rolledBackToSavepoint(at >= 0 && laterSavepoints.get(at).hadWritten));
-        forgetSavepointsFrom(at + 1);
+      case STATEMENT -> {
+        hasSucceeded = true;
+        if (hold.job != null) {
+          hold.job.statementSucceeded();
+        }
       }
+      case SAVEPOINT -> laterSavepoints.add(control.savepoint());
+      case RELEASE -> forgetSavepointsFrom(Math.max(indexOfSavepoint(control), 0));
+      case ROLLBACK_TO -> forgetSavepointsFrom(indexOfSavepoint(control) + 1);
       default -> {}
     }
   }
@@ -143,13 +146,17 @@ final class HookedTransaction implements OpenStep {
     laterSavepoints.subList(index, laterSavepoints.size()).clear();
   }
 
-  void beforeRollback(Ending ending) {
-    step.ifPresent(one -> one.beforeRollback(ending, isReadOnly()));
+  void beforeRollback() {
+    if (hold.job != null) {
+      hold.job.beforeRollback(this);
+    }
   }
 
   void committed() {
     hold.lease.progress();
-    step.ifPresent(HookedStep::committed);
+    if (hold.job != null && hold.job.isCarriedBy(this)) {
+      hold.job.carrierCommitted(hasStoredMark);
+    }
   }
 
   void end() {

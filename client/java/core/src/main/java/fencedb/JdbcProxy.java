@@ -4,7 +4,6 @@ import static java.util.Objects.requireNonNull;
 
 import fencedb.AssertedStatement.Call;
 import fencedb.Control.Kind;
-import fencedb.HookedStep.Ending;
 import java.io.FilterOutputStream;
 import java.io.IOException;
 import java.io.InputStream;
@@ -131,7 +130,7 @@ final class JdbcProxy implements InvocationHandler {
     if (name.equals("isWrapperFor") || name.equals("unwrap")) {
       return unwrap(name.equals("unwrap"), arguments[0], call);
     }
-    Object result = hooked == null ? connect(name, call) : route(hooked, name, arguments, call);
+    Object result = hooked == null ? call.call() : route(hooked, name, arguments, call);
     if (result instanceof OutputStream stream && target instanceof Blob) {
       return new LargeObjectStream(stream, requireNonNull(hooked));
     }
@@ -147,17 +146,6 @@ final class JdbcProxy implements InvocationHandler {
     return result != null
         && (declared == Object.class || declared.isInterface())
         && !WRAPPED_AS.get(result.getClass()).isEmpty();
-  }
-
-  private static @Nullable Object connect(String name, Call call) throws SQLException {
-    try {
-      return call.call();
-    } catch (SQLException e) {
-      if (name.equals("getConnection")) {
-        HookedConnection.failJobs(SqlErrors.stateOf(e));
-      }
-      throw e;
-    }
   }
 
   private @Nullable Object route(
@@ -190,7 +178,7 @@ final class JdbcProxy implements InvocationHandler {
           hooked.execute(() -> Control.of(Kind.RELEASE, (Savepoint) arguments[0]), null, call);
       case "rollback" ->
           arguments.length == 0
-              ? hooked.rollBack(Ending.ROLLBACK, call)
+              ? hooked.rollBack(call)
               : hooked.execute(
                   () -> Control.of(Kind.ROLLBACK_TO, (Savepoint) arguments[0]), null, call);
       default -> hooked.pass(call);

@@ -91,8 +91,9 @@ public final class Key {
   }
 
   /**
-   * Runs a job as {@link #acquire} does, unless this tick or a higher one is done. If the job
-   * throws, it stays due. A skip is logged with its reason.
+   * Runs a job as {@link #acquire} does, unless this tick or a higher one is done. The job is done
+   * when its work returns, whatever errors it has caught. If it throws, it stays due. A skip is
+   * logged with its reason.
    *
    * @param <E> the job's checked exception
    * @param tick identifies the run, for example by its scheduled time in Unix seconds
@@ -100,8 +101,8 @@ public final class Key {
    * @return true if the job has run, and false if it was not due
    * @throws E if the job throws it
    * @throws Contended if the job is due, but its key is not free within the wait
-   * @throws FenceException as for {@link #acquire}, if the job returns with its thread interrupted,
-   *     or if it tried to write and none of its writes has committed
+   * @throws FenceException as for {@link #acquire}, or if the job returns but stays due, as when
+   *     its thread is interrupted
    */
   public <E extends Throwable> boolean once(long tick, Work<E> work) throws E {
     return run(new Schedule(tick, null), work);

@@ -71,8 +71,12 @@ final class OpenTransaction {
     return hasSetRole;
   }
 
+  boolean isIdle() {
+    return state == State.IDLE;
+  }
+
   long idleFor() {
-    return state == State.IDLE ? Clock.now() - usedAt : 0;
+    return isIdle() ? Clock.now() - usedAt : 0;
   }
 
   /** Refuses a call, without the database, if an owner that takes part has lost its key. */
@@ -83,20 +87,15 @@ final class OpenTransaction {
   }
 
   /** Begins a call. A loss cancels the statement, if the call has one. */
-  void beginStatement(Control control, @Nullable Statement statement) {
-    parts.forEach(part -> part.step.ifPresent(step -> step.count(control)));
+  void beginStatement(@Nullable Statement statement) {
     state = State.EXECUTING;
     running = statement;
   }
 
   /** Follows a statement that has succeeded. */
-  void follow(Control control, boolean hasChangedRows) {
+  void follow(Control control) {
     hasSetRole |= control.kind() == Control.Kind.ROLE;
-    parts.forEach(part -> part.follow(control, hasChangedRows));
-  }
-
-  void failed(String sqlState, boolean isWrite) {
-    parts.forEach(part -> part.step.ifPresent(step -> step.failed(sqlState, isWrite)));
+    parts.forEach(part -> part.follow(control));
   }
 
   void endStatement() {

@@ -2,13 +2,14 @@ package fencedb;
 
 import java.util.HashSet;
 import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 
 /** Logs the start, course and end of a time in which campaigns, renewals or releases fail. */
 final class Outage {
   private final Log log;
   private final Dialer dialer;
   private final Set<Object> failing = new HashSet<>();
-  private final Set<String> loggedCodes = new HashSet<>(); // empty outside an outage
+  private final Set<String> loggedCodes = ConcurrentHashMap.newKeySet();
   private long began;
   private long reminder;
 
@@ -17,10 +18,15 @@ final class Outage {
     this.dialer = dialer;
   }
 
+  /** Whether one has begun and not ended. This takes no lock, because a logger may block. */
+  boolean isKnown() {
+    return !loggedCodes.isEmpty();
+  }
+
   /** Notes the failure of something that will be tried again. */
   synchronized void failed(Object what, FenceException error) {
     failing.add(what);
-    boolean begins = loggedCodes.isEmpty();
+    boolean begins = !isKnown();
     boolean isNews = loggedCodes.add(String.valueOf(error.code()));
     if (begins) {
       began = Clock.now();
@@ -44,7 +50,7 @@ final class Outage {
 
   synchronized void succeeded(Object what) {
     failing.remove(what);
-    if (failing.isEmpty() && !loggedCodes.isEmpty()) {
+    if (failing.isEmpty() && isKnown()) {
       loggedCodes.clear();
       log.warn(
           "outage-ended",

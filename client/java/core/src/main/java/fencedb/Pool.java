@@ -4,7 +4,6 @@ import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Deque;
 import java.util.List;
-import java.util.OptionalInt;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ScheduledExecutorService;
 import java.util.concurrent.TimeUnit;
@@ -12,19 +11,28 @@ import java.util.function.Consumer;
 import java.util.stream.Stream;
 
 /**
- * A session's connections for calls. One is kept, and further ones are open while tasks need them.
- * See "A session's own pool" in docs/internals/client-protocol.md.
+ * A session's connections for calls. One is kept. If maxConnections allows further ones, they are
+ * open while tasks need them. See "A session's own pool" in docs/internals/client-protocol.md.
  */
 final class Pool {
   private record Task(long dueAt, long queuedAt, Consumer<Channel> work, Runnable afterwards) {}
 
+  private static final String CALLS_QUEUED =
+      "notes that a call has waited 1 s for a connection behind other calls of this session; if"
+          + " many callers share the session, raise maxConnections (in Spring Boot,"
+          + " fence.max-connections)";
+
   /** Its tasks must not block. */
   final ScheduledExecutorService timer = Threads.serial("fence-pool");
+
+  /** How many connections it may have beside the kept one. */
+  final int mostFurther;
 
   private final Channel kept;
   private final Dialer dialer;
   private final Timing timing;
-  private final OptionalInt maxConnections;
+  private final Log log;
+  private final Outage outage;
 
   // Guarded by this.
   private final Deque<Task> queue = new ArrayDeque<>();
@@ -35,12 +43,15 @@ final class Pool {
   private long refusedAt = -Timing.FOREVER; // A further connection last failed to open then.
   private boolean willGrow;
   private boolean willShrink;
+  private boolean watchesQueue; // It stays set after the warning, which is logged only once.
 
-  Pool(Dialer dialer, Log log, Timing timing, OptionalInt maxConnections) {
+  Pool(Dialer dialer, Log log, Outage outage, Timing timing, int mostFurther) {
     this.kept = new Channel(dialer, log, false);
     this.dialer = dialer;
     this.timing = timing;
-    this.maxConnections = maxConnections;
+    this.log = log;
+    this.outage = outage;
+    this.mostFurther = mostFurther;
   }
 
   /** Runs the work on the first channel that is free. That is free again for {@code afterwards}. */
@@ -57,13 +68,33 @@ final class Pool {
       Task task = queue.remove();
       channel.at(task.dueAt(), () -> perform(task, channel));
     }
-    if (!willGrow && !queue.isEmpty() && further.size() < mostFurther() && !isClosed()) {
+    if (!willGrow && !queue.isEmpty() && further.size() < mostFurther && !isClosed()) {
       willGrow = true;
       schedule(Math.max(Timing.GROWTH_DELAY, growsAt() - Clock.now()), this::grow);
     }
     if (!willShrink && !idle.isEmpty()) {
       willShrink = true;
       schedule(idle.getFirst().usedAt() + Timing.IDLE_LIMIT - Clock.now(), this::shrink);
+    }
+    if (!watchesQueue && !queue.isEmpty() && !isClosed()) {
+      watchesQueue = true;
+      long left = Timing.QUEUE_NOTICE - longestWait();
+      schedule(left > 0 ? left : Timing.QUEUE_NOTICE, this::checkQueue);
+    }
+  }
+
+  /** A wait for a login does not count. */
+  private long longestWait() {
+    Task first = queue.peek();
+    return first == null ? 0 : Clock.now() - Math.max(first.queuedAt(), dialer.connectedAt());
+  }
+
+  private synchronized void checkQueue() {
+    if (longestWait() >= Timing.QUEUE_NOTICE && kept.isQuerying() && !outage.isKnown()) {
+      Threads.background(() -> log.warn("calls-queued", CALLS_QUEUED));
+    } else {
+      watchesQueue = false;
+      serve();
     }
   }
 
@@ -91,13 +122,6 @@ final class Pool {
     serve();
   }
 
-  /** Only the option says how many connections of the application's pool the session may keep. */
-  int mostFurther() {
-    return maxConnections.isPresent()
-        ? maxConnections.getAsInt() - 2
-        : dialer.mayBorrow() ? 0 : Timing.FURTHER_CONNECTIONS;
-  }
-
   /** Without a synchronous standby, each call that misses its deadline leaves a backend behind. */
   private long growsAt() {
     return Math.max(
@@ -115,7 +139,7 @@ final class Pool {
     if (kept.isQuerying() && now >= growsAt() && !isClosed()) {
       long wanted =
           queue.stream()
-              .limit(Math.max(mostFurther() - further.size(), 0))
+              .limit(Math.max(mostFurther - further.size(), 0))
               .filter(task -> now - task.queuedAt() >= Timing.GROWTH_DELAY)
               .count();
       for (; opening < wanted; opening++) {

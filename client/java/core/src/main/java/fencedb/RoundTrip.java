@@ -39,17 +39,9 @@ final class RoundTrip {
     requests.add(new Request(sql, parameters, answer));
   }
 
-  void addAll(RoundTrip other) {
-    requests.addAll(other.requests);
-  }
-
-  boolean isEmpty() {
-    return requests.isEmpty();
-  }
-
   /** Passes the answers on only if every statement has succeeded. */
   void send(Connection connection) throws SQLException {
-    if (isEmpty()) {
+    if (requests.isEmpty()) {
       return;
     }
     String sql = requests.stream().map(Request::sql).collect(joining(";"));

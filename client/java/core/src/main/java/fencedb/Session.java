@@ -37,7 +37,7 @@ final class Session {
     log = new Log(label);
     dialer = new Dialer(connector, timing);
     outage = new Outage(log, dialer);
-    pool = new Pool(dialer, log, timing, maxConnections);
+    pool = new Pool(dialer, log, outage, timing, maxConnections.orElse(2) - 2);
     calls = new Calls(pool);
     renewals = new Channel(dialer, log, true);
   }

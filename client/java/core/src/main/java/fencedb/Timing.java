@@ -13,7 +13,6 @@ record Timing(long lease) {
   static final long FOREVER = Long.MAX_VALUE / 4;
 
   static final int RENEWAL_BATCH = 2000;
-  static final int FURTHER_CONNECTIONS = 7;
   static final long RELEASE_DEADLINE = 2 * SECOND;
   static final long RELEASE_PAUSE = 200 * MILLISECOND;
   static final long TERM_INTERVAL = 250 * MILLISECOND;
@@ -24,6 +23,7 @@ record Timing(long lease) {
   static final long PING_DEADLINE = SECOND;
   static final long GROWTH_DELAY = 10 * MILLISECOND;
   static final long GROWTH_PAUSE = 5 * SECOND;
+  static final long QUEUE_NOTICE = SECOND;
   static final long UNLOGGED_WAIT = 5 * SECOND;
 
   long renewalInterval() {

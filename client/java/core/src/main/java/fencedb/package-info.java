@@ -9,11 +9,11 @@
  *       PgjdbcAdapter.
  *   <li>Fence's own connections: Dialer, Outage, Channel, Pool, Calls.
  *   <li>Leases: Session, Request, Waiters, Campaign, Lease, Renewal, Release, FailoverClaim.
- *   <li>Jobs: OpenStep, JobSteps, JobVerdict, Job.
+ *   <li>Jobs: OpenPart, Job.
  *   <li>Blocks: Hold, CurrentBlock, Owner, Work.
  *   <li>The hook on the application's connections: JdbcProxy, HookedConnection, OpenTransaction,
- *       HookedTransaction, HookedStep, AssertedStatement, AssertedCommit, AssertingRole, Control,
- *       PlainReads, RowCounts, RoundTrip.
+ *       HookedTransaction, AssertedStatement, AssertedCommit, AssertingRole, Control, WriteLocks,
+ *       RoundTrip.
  *   <li>Entry points: Fence, Key, Leader, Leaders, Installer.
  * </ol>
  */

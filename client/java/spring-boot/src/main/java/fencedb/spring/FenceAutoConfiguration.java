@@ -2,6 +2,7 @@ package fencedb.spring;
 
 import fencedb.Fence;
 import fencedb.Leader;
+import java.time.Duration;
 import javax.sql.DataSource;
 import org.springframework.aop.config.AopConfigUtils;
 import org.springframework.beans.factory.ListableBeanFactory;
@@ -49,11 +50,11 @@ public final class FenceAutoConfiguration {
   @DependsOnDatabaseInitialization
   Fence fence(DataSourceHook hook, Environment environment) {
     var properties = FenceProperties.of(environment);
-    return new Fence(
-        connector(hook),
-        Durations.parse("fence.lease", properties.lease()),
-        properties.label(),
-        properties.maxConnections());
+    Duration lease = Durations.parse("fence.lease", properties.lease());
+    Integer most = properties.maxConnections();
+    return most == null
+        ? new Fence(connector(hook), lease, properties.label())
+        : new Fence(connector(hook), lease, properties.label(), most);
   }
 
   /** A test's context may have no database, or an embedded one. Only taking a key fails there. */

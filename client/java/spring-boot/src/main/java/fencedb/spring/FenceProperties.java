@@ -16,7 +16,7 @@ import org.springframework.core.env.Environment;
 record FenceProperties(
     @DefaultValue("30s") String lease,
     @Nullable String label,
-    @DefaultValue("9") int maxConnections,
+    @Nullable Integer maxConnections,
     @DefaultValue("app") String namespace,
     @DefaultValue("") String dataSource) {
 

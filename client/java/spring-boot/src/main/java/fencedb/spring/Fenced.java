@@ -13,10 +13,9 @@ import java.lang.annotation.Target;
  * except listeners for the end of a transaction. Other threads are fenced only through {@link
  * fencedb.Fence#carry}.
  *
- * <p>A method with a {@link #tick} or a {@link #minInterval} is a job. A job with its own
- * {@code @Transactional} is done exactly when that commits, unless the method has thrown. In a job
- * with several transactions, let the main one's error leave the method, and call {@link
- * fencedb.Owner#finish} as its first statement.
+ * <p>A method with a {@link #tick} or a {@link #minInterval} is a job, which is done when the
+ * method returns, whatever errors it has caught. A job with its own {@code @Transactional} is done
+ * when that commits, unless the method has thrown.
  *
  * <p>If the key is busy, a job or {@code @Scheduled} method is skipped, so it must be void. Any
  * other method throws {@link fencedb.FenceException.Contended}, and so do all during the wait after

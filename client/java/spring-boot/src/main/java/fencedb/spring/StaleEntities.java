@@ -55,11 +55,14 @@ final class StaleEntities {
     }
   }
 
-  /** These reads need no assertion, and must not count as a step of a job. */
+  /** These reads need no assertion, and must not count as statements of a job. */
   private static void read(Runnable action) {
     try {
       Fence.unfenced(action::run);
     } catch (StaleObject | InvalidDataAccessResourceUsageException e) {
+      if (e instanceof StaleObject) {
+        Fence.refusedWork(e);
+      }
       CallersTransaction.markForRollback();
       CallersSession.markForRollback();
       throw e;
