@@ -58,20 +58,13 @@ func bounded[T any](ctx context.Context, s *Session, timeout time.Duration, lost
 // beginFor begins a transaction that lasts until life ends, unless attempt ends before it has
 // begun. A silent connection would otherwise keep its place in the pool for all of life.
 func (s *Session) beginFor(life, attempt context.Context) (standardTx, error) {
-	on, committed, err := s.lendUntil(life, attempt)
-	if err != nil {
-		return standardTx{}, err
+	if s.sqlite {
+		return s.beginLent(life)
 	}
 	life, abandon := context.WithCancel(life)
-	begun := make(chan struct{})
-	defer close(begun)
-	go func() {
-		if await(attempt, begun); !isClosed(begun) {
-			abandon()
-		}
-	}()
-	tx, err := s.begin(life, on, nil)
-	return standardTx{s, tx, committed}, err
+	defer context.AfterFunc(attempt, abandon)()
+	tx, err := s.begin(life, s.db, nil)
+	return standardTx{s, tx, func() {}}, err
 }
 
 func isClosed(channel <-chan struct{}) bool {
@@ -95,9 +88,7 @@ func await[T any](ctx context.Context, event <-chan T) bool {
 
 // sleep returns false if ctx has ended.
 func sleep(ctx context.Context, duration time.Duration) bool {
-	timer := time.NewTimer(duration)
-	defer timer.Stop()
-	return await(ctx, timer.C) && ctx.Err() == nil
+	return await(ctx, time.After(duration)) && ctx.Err() == nil
 }
 
 // until returns a context that ends with ctx, or when done is closed.

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"strings"
 	"sync"
@@ -35,7 +36,6 @@ func (s *Session) suspect(err error) bool {
 	if !isBroken(err) && !isReadOnly(err) {
 		return false
 	}
-	s.spares.returnAll() // findPrimary checks only the pool's connections
 	s.route.mu.Lock()
 	defer s.route.mu.Unlock()
 	s.route.down = true
@@ -133,8 +133,8 @@ func (s *Session) isUrgent() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	urgent := len(s.owners) > 0
-	for _, queued := range s.releases {
-		urgent = urgent || queued.owner != nil && queued.owner.mayClaim()
+	for _, pending := range s.releases {
+		urgent = urgent || pending.owner != nil && pending.owner.mayClaim()
 	}
 	return urgent
 }
@@ -265,6 +265,7 @@ func lookUp[T any](s *Session, query string) (T, error) {
 // inspect completes the first connection. No call reads s.server before it has succeeded.
 func (s *Session) inspect(found server) error {
 	if s.server = found; s.sqlite {
+		s.turns = make(chan struct{}, math.MaxInt32) // A file has no connections to run out of.
 		file, err := lookUp[string](s, "SELECT file FROM pragma_database_list WHERE seq = 0")
 		if err != nil {
 			return err

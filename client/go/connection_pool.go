@@ -118,23 +118,27 @@ func repeated[T any](ctx context.Context, s *Session, timeout time.Duration, los
 	}
 }
 
-// repeatedOnPool is repeated for statements that need no particular connection.
-func repeatedOnPool[T any](ctx context.Context, s *Session, lost <-chan struct{},
-	statements func(context.Context, runner) (T, error)) (T, error) {
-	return repeated(ctx, s, s.deadline, lost, func(ctx context.Context) (T, error) {
-		if s.needsLoan() {
-			return onLoan(ctx, s, statements)
-		}
-		return statements(ctx, s.db)
-	})
+// queued is repeated for a call that has yet to take its turn.
+func queued[T any](ctx context.Context, s *Session, timeout time.Duration, lost <-chan struct{},
+	call func(context.Context) (T, error)) (none T, _ error) {
+	if err := s.takeTurn(ctx, lost); err != nil {
+		return none, err
+	}
+	defer s.endTurn()
+	return repeated(ctx, s, timeout, lost, call)
 }
 
-// onOneConnection is repeated for statements that must see their connection break. On the pool,
+// onOneConnection is queued for statements that must see their connection break. On the pool,
 // database/sql would hide that, and send them again. It is also for those whose deadline may be too
 // short to connect, because a late connection is then not wasted.
 func onOneConnection[T any](ctx context.Context, s *Session, timeout time.Duration,
-	statements func(context.Context, runner) (T, error)) (T, error) {
-	return repeated(ctx, s, timeout, nil, func(ctx context.Context) (T, error) {
-		return onLoan(ctx, s, statements)
+	statements func(context.Context, runner) (T, error)) (none T, _ error) {
+	return queued(ctx, s, timeout, nil, func(ctx context.Context) (T, error) {
+		conn, err := s.dial(ctx)
+		if err != nil {
+			return none, err
+		}
+		defer conn.Close()
+		return statements(ctx, conn)
 	})
 }

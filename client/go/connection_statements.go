@@ -13,6 +13,7 @@ const (
 	claim   = "SELECT fence.oplog_metadata_upsert($1, $2, $3, $4)"
 	renew   = "SELECT fence.fence_renew($1, $2, $3, $4, $5)"
 	release = "SELECT fence.fence_release($1, $2, $3, $4)"
+	finish  = "SELECT fence.fence_finish($1, $2, $3, $4, $5, $6)"
 	resign  = "SELECT fence.fence_resign($1, $2, $3)"
 
 	isDistributed = "SELECT count(*) > 0 FROM pg_class" +
@@ -112,37 +113,38 @@ func (s *Session) begin(ctx context.Context, on runner, options *sql.TxOptions) 
 	return tx, err
 }
 
-// committed runs statements apart from any other transaction, at READ COMMITTED, which a takeover
-// needs.
-func committed[T any](ctx context.Context, s *Session, on runner,
-	statements func(querier) (T, error)) (result T, err error) {
+// commit is value apart from any other transaction, at READ COMMITTED, which a takeover needs.
+func commit[T any](ctx context.Context, s *Session, on runner, query string,
+	values ...any) (result T, err error) {
 	if s.readCommitted {
-		return statements(on)
+		return value[T](ctx, s, on, query, values...)
 	}
 	tx, err := s.begin(ctx, on, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
 	if err != nil {
 		return result, err
 	}
 	defer tx.Rollback()
-	if result, err = statements(tx); err != nil {
+	if result, err = value[T](ctx, s, tx, query, values...); err != nil {
 		return result, err
 	}
 	return result, tx.Commit()
 }
 
-// commit is value in a transaction of its own.
-func commit[T any](ctx context.Context, s *Session, on runner, query string,
-	values ...any) (T, error) {
-	return committed(ctx, s, on, func(on querier) (T, error) {
-		return value[T](ctx, s, on, query, values...)
-	})
-}
-
 // ask runs a statement that may be sent twice on the pool, and returns the value that it selects.
 func ask[T any](ctx context.Context, s *Session, lost <-chan struct{}, query string,
+	values ...any) (none T, _ error) {
+	if err := s.takeTurn(ctx, lost); err != nil {
+		return none, err
+	}
+	defer s.endTurn()
+	return askInTurn[T](ctx, s, lost, query, values...)
+}
+
+// askInTurn is ask for a caller that has its turn, so that it knows when the statement is sent.
+func askInTurn[T any](ctx context.Context, s *Session, lost <-chan struct{}, query string,
 	values ...any) (T, error) {
-	return repeatedOnPool(ctx, s, lost, func(ctx context.Context, on runner) (T, error) {
+	return repeated(ctx, s, s.deadline, lost, func(ctx context.Context) (T, error) {
 		s.letRenewalFirst()
-		return commit[T](ctx, s, on, query, values...)
+		return commit[T](ctx, s, s.db, query, values...)
 	})
 }

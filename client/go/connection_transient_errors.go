@@ -68,9 +68,9 @@ var (
 func endsConnection(cause error) bool {
 	state := sqlState(cause)
 	if state == "XX000" {
-		// Only a proxy names no routine. Neon's has the severity ERROR, also for a wrong password.
-		return isFatal(cause) ||
-			field(cause, "Routine") == "" && !strings.Contains(cause.Error(), "authentication failed")
+		// Only a proxy names no routine. Proxies have this code for a wrong password too.
+		return (isFatal(cause) || field(cause, "Routine") == "") &&
+			!strings.Contains(cause.Error(), "authentication failed")
 	}
 	return brokenState.MatchString(state) && !(state == "08P01" && final08P01.MatchString(cause.Error()))
 }
@@ -87,24 +87,15 @@ func isFatal(cause error) bool {
 // isLogin tells whether err is a driver's failure to connect. lib/pq passes a FATAL on only then,
 // and otherwise makes it an ErrBadConn.
 func isLogin(err error) bool {
-	for _, cause := range causes(err) {
-		if _, ofPq := cause.(interface{ Fatal() bool }); ofPq && field(cause, "Severity") == "FATAL" ||
-			strings.HasPrefix(cause.Error(), "failed to connect to `") { // pgx 4 has no type for this
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(causes(err), func(cause error) bool {
+		_, ofPq := cause.(interface{ Fatal() bool })
+		return ofPq && field(cause, "Severity") == "FATAL" ||
+			strings.HasPrefix(cause.Error(), "failed to connect to `") // pgx 4 has no type for this
+	})
 }
 
 // wasEnded tells whether the server has ended an open connection, with whatever code.
-func wasEnded(err error) bool {
-	for _, cause := range causes(err) {
-		if isFatal(cause) {
-			return !isLogin(err)
-		}
-	}
-	return false
-}
+func wasEnded(err error) bool { return slices.ContainsFunc(causes(err), isFatal) && !isLogin(err) }
 
 // isAnswer tells whether err is the database's answer to a statement.
 func isAnswer(err error) bool {
@@ -177,16 +168,13 @@ func isBroken(err error) bool {
 	if is(err, ErrConnectionLost, driver.ErrBadConn, sql.ErrConnDone) || wasEnded(err) {
 		return true
 	}
-	for _, cause := range causes(err) {
-		var network *net.OpError
-		var lookup *net.DNSError
-		if errors.As(cause, &network) || errors.As(cause, &lookup) || endsConnection(cause) ||
-			errors.Is(cause, io.ErrUnexpectedEOF) ||
-			strings.HasSuffix(cause.Error(), "conn closed") { // pgx 4 has no value for this
-			return !isRejected(err)
-		}
-	}
-	return false
+	_, network := errors.AsType[*net.OpError](err)
+	_, lookup := errors.AsType[*net.DNSError](err)
+	ended := slices.ContainsFunc(causes(err), func(cause error) bool {
+		// pgx 4 has no value for a closed connection.
+		return endsConnection(cause) || strings.HasSuffix(cause.Error(), "conn closed")
+	})
+	return (network || lookup || ended || errors.Is(err, io.ErrUnexpectedEOF)) && !isRejected(err)
 }
 
 func isReadOnly(err error) bool {
@@ -212,6 +200,10 @@ func isLocked(err error) bool {
 func isDiskFull(err error) bool {
 	return stateIn(err) == "53100" && !isBroken(err) ||
 		err != nil && strings.Contains(err.Error(), "database or disk is full")
+}
+
+func isUnknownFunction(err error) bool {
+	return stateIn(err) == "42883" || err != nil && strings.Contains(err.Error(), "no such function")
 }
 
 // isTransient tells whether the same call may succeed in a moment; see docs/reference/errors.md.

@@ -104,8 +104,7 @@ var kinds = map[string]error{
 
 // codeOf returns Fence's code in err, or "".
 func codeOf(err error) string {
-	var refusal *Error
-	if errors.As(FromDriver(err), &refusal) {
+	if refusal, ok := errors.AsType[*Error](FromDriver(err)); ok {
 		return refusal.Code
 	}
 	return ""

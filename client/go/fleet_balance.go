@@ -3,6 +3,7 @@ package fencedb // A member's quota, and the two polls that must agree.
 import (
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"sort"
 	"strconv"
 	"sync/atomic"
@@ -88,7 +89,7 @@ func (b *balancer) follow(poll roster) error {
 	if !b.warm {
 		b.warm = b.began.elapsed() >= b.warmup || len(poll.labels) == 0
 		for _, one := range b.previous.members {
-			b.warm = b.warm || poll.rank(one) < 0
+			b.warm = b.warm || !slices.Contains(poll.members, one)
 		}
 		if b.previous = poll; !b.warm {
 			return nil
@@ -96,7 +97,7 @@ func (b *balancer) follow(poll roster) error {
 	}
 	rank := -1
 	if b.member != nil && b.member.Err() == nil {
-		rank = poll.rank(member{b.member.name.key, b.member.epoch})
+		rank = slices.Index(poll.members, member{b.member.name.key, b.member.epoch})
 	}
 	if rank < 0 {
 		return b.enter(poll)

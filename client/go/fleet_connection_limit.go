@@ -57,11 +57,10 @@ func (f *Fleet) awaitTurn(turn context.Context, o *Owner) {
 // occupy frees a turn that was taken when its context ends.
 func (f *Fleet) occupy(turn context.Context, o *Owner) {
 	f.writing.Store(turn, o)
-	go func() {
-		<-turn.Done()
+	context.AfterFunc(turn, func() {
 		f.writing.Delete(turn)
 		<-f.turns
-	}()
+	})
 }
 
 // uses describes a few of the writes that have a turn.

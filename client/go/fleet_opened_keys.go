@@ -98,9 +98,10 @@ func (sh *Shard) acquire(ctx context.Context, key name) (found standing, err err
 		return found, err
 	}
 	defer tx.Rollback()
-	if err = sh.assertIn(ctx, standardTx{session: s, tx: tx}); err != nil {
+	if _, err = value[any](ctx, s, tx, assert, sh.with()...); err != nil {
 		return found, err
 	}
+	sh.Progress()
 	text, err := value[[]byte](ctx, s, tx, "SELECT fence.fence_acquire($1, $2, 0)",
 		key.namespace, key.key)
 	if err == nil {

@@ -99,13 +99,3 @@ func (p space) read(ctx context.Context, condition string, values ...any) (roste
 	}
 	return found, s.withGrantAdvice(err, p.namespace)
 }
-
-// rank returns the member's place, counted from 0, or -1.
-func (c roster) rank(wanted member) int {
-	for rank, one := range c.members {
-		if one == wanted {
-			return rank
-		}
-	}
-	return -1
-}

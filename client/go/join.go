@@ -26,7 +26,7 @@ type Fleet struct {
 	left     chan struct{} // closed after that of every shard, when err is set
 	err      error
 
-	releasing sync.Mutex  // one release at a time, or each would open a connection
+	releasing sync.Mutex  // one release at a time, so that each sees silent
 	silent    atomic.Bool // a release has failed since the last answer
 
 	mu      sync.Mutex

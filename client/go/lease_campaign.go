@@ -2,7 +2,6 @@ package fencedb // Waiting in line for a key, and claims at a given epoch.
 
 import (
 	"context"
-	"crypto/rand"
 	"database/sql"
 	"encoding/json"
 	"errors"
@@ -12,14 +11,16 @@ import (
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
+	"uuid"
 )
 
 // Option configures Acquire, Claim, Once or Lead.
 type Option func(*request)
 
 // WithWait limits the wait for another owner of the key. The call then fails with ErrContended, and
-// with 0 it does not wait. The default is no limit. To also limit the wait for a slow database or a
-// full pool, give the context a deadline.
+// with 0 it does not wait. The default is no limit. If other calls of the session delay it for 2 s
+// beyond a positive limit, the error is ErrConnectionLost. To also limit the wait for a slow
+// database or a full pool, give the context a deadline.
 func WithWait(wait time.Duration) Option { return func(r *request) { r.wait = wait } }
 
 // WithMaxHold stops renewing the key's lease this long after it was acquired, even if the work
@@ -241,11 +242,12 @@ func (w *waiter) pollUntilWon(ctx, outer context.Context) (*Owner, error) {
 // pollForQueue polls once, and tells the other waiters what concerns them.
 func (w *waiter) pollForQueue(ctx context.Context) (last outcome, sent instant) {
 	s, q := w.session, w.queue
-	last.err = s.reach(ctx, nil)
+	last.err = w.takeTurn(ctx)
 	if sent = now(); last.err == nil {
 		w.forgetWake()
 		q.place.polled = true
 		last.standing, last.err = s.poll(ctx, w.request, q.place.writer, w.began.elapsed())
+		s.endTurn()
 	}
 	if last.err != nil {
 		if ctx.Err() == nil { // otherwise the error may be this call's own
@@ -273,6 +275,21 @@ func (w *waiter) pollForQueue(ctx context.Context) (last outcome, sent instant) 
 		w.logWait(last.standing)
 	}
 	return last, sent
+}
+
+// takeTurn gives up behind other calls soon after the wait's limit. A call that does not wait is
+// owed its one poll.
+func (w *waiter) takeTurn(ctx context.Context) error {
+	s := w.session
+	if err := s.reach(ctx, nil); err != nil {
+		return err
+	} else if w.wait <= 0 {
+		return s.takeTurn(ctx, nil)
+	}
+	limit, cancel := context.WithDeadline(context.Background(),
+		time.Now().Add(max(w.left(), 0)).Add(waitOverrun))
+	defer cancel()
+	return s.takeTurn(ctx, limit.Done())
 }
 
 // logWait warns, unless a standby waits for its leader.
@@ -326,7 +343,7 @@ func (r request) pollStatement(call string) string {
 func (s *Session) askStanding(ctx context.Context, writer, query string,
 	values ...any) (standing, error) {
 	found := standing{Writer: writer}
-	text, err := ask[[]byte](ctx, s, nil, query, values...)
+	text, err := askInTurn[[]byte](ctx, s, nil, query, values...)
 	if err == nil {
 		err = json.Unmarshal(text, &found)
 	}
@@ -344,27 +361,28 @@ func (s *Session) Claim(ctx context.Context, namespace, key string, epoch int64,
 	if r.writer == "" {
 		r.writer = newWriter()
 	}
-	writer := hide(r.writer)
-	last, err := ask[sql.NullInt64](ctx, s, nil, claim, namespace, key, epoch, writer)
-	if err == nil && !s.sqlite { // an earlier owner may be paused with row locks
-		_, err = ask[any](ctx, s, nil, "SELECT fence.fence_evict($1, $2, $3, $4)",
-			namespace, key, epoch, writer)
-	}
+	won, sent, err := r.claimAt(ctx, epoch)
 	if err != nil {
 		return nil, err
 	}
-	sent := now()
-	if _, err = ask[any](ctx, s, nil, renew,
-		namespace, key, epoch, writer, s.lease.Milliseconds()); err != nil {
-		return nil, err
-	}
-	return s.own(ctx, r, standing{Epoch: epoch, Writer: r.writer, Last: last.Int64}, sent)
+	return s.own(ctx, r, won, sent)
 }
 
-func newWriter() string {
-	var b [16]byte
-	if _, err := rand.Read(b[:]); err != nil {
-		panic(errors.New("fencedb: the system has no source of randomness"))
+// claimAt takes one turn for all its statements, so that no wait for a turn uses up the lease.
+func (r request) claimAt(ctx context.Context, epoch int64) (won standing, sent instant, _ error) {
+	s, values := r.session, []any{r.namespace, r.key, epoch, hide(r.writer)}
+	if err := s.takeTurn(ctx, nil); err != nil {
+		return won, sent, err
 	}
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+	defer s.endTurn()
+	last, err := askInTurn[sql.NullInt64](ctx, s, nil, claim, values...)
+	if err == nil && !s.sqlite { // an earlier owner may be paused with row locks
+		_, err = askInTurn[any](ctx, s, nil, "SELECT fence.fence_evict($1, $2, $3, $4)", values...)
+	}
+	if sent = now(); err == nil {
+		_, err = askInTurn[any](ctx, s, nil, renew, append(values, s.lease.Milliseconds())...)
+	}
+	return standing{Epoch: epoch, Writer: r.writer, Last: last.Int64}, sent, err
 }
+
+func newWriter() string { return uuid.NewV4().String() }

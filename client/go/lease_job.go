@@ -3,7 +3,6 @@ package fencedb // A scheduled job, from fence_once to fence_finish.
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"time"
 )
@@ -27,14 +26,15 @@ func WithOnOvertaken(overtaken func(stored int64)) Option {
 // tick, pass the scheduled time's Unix(), as the other clients do. Their tick for a date is that
 // date's midnight in UTC.
 //
-// The tick is done when the transaction given to Owner.Finish commits. Without that call, it is
-// done when work returns nil before ctx ends. If the job's last transaction was rolled back, Once
-// returns an error, and the tick is not done.
+// The tick is done when work returns nil before ctx ends, whatever errors work has handled. To have
+// a run repeated, return its error. If work has called Owner.Finish, that transaction decides
+// instead.
 //
-// If a transaction that was given to Owner.Assert is still open when work returns, the tick is
+// If one transaction that was given to Owner.Assert is still open when work returns, the tick is
 // marked as done in that transaction, and the caller must commit it. The contexts of the work and
 // the owner then stay alive until a lease after the transaction has ended, because database/sql
-// rolls back a transaction whose context ends.
+// rolls back a transaction whose context ends. If that transaction has failed, if there are two,
+// or if a call of Transact is still running, Once returns an error, and the tick is not done.
 //
 // After a lost connection, Once repeats the mark for one lease, unless ctx ends or the key is lost.
 //
@@ -64,7 +64,7 @@ func (s *Session) once(ctx context.Context, namespace, key string, tick sql.Null
 			" nanoseconds, so it is only %v; multiply it by a unit, as in %d * time.Second",
 			r.name, r.interval, int64(r.interval))
 	}
-	r.job = &job{tick: tick, steps: map[string]*sql.Tx{}}
+	r.job = &job{tick: tick}
 	o, err := s.campaign(ctx, r)
 	if err != nil {
 		return false, err
@@ -84,10 +84,10 @@ func (r request) reportSkip() {
 	tick, last := r.job.tick, r.job.last
 	e, run, reason := info("skipped"), "the run", "it is done"
 	if tick.Valid {
-		run = fmt.Sprintf("tick %d", tick.Int64)
+		run = "tick " + tickText(tick.Int64)
 	}
 	if last.State == "overtaken" {
-		reason = fmt.Sprintf("the later tick %d is done", last.Tick)
+		reason = fmt.Sprintf("the later tick %s is done", tickText(last.Tick))
 		if r.overtaken == nil {
 			e = warning("overtaken")
 		} else {
@@ -99,85 +99,13 @@ func (r request) reportSkip() {
 	r.session.log(r.about(e), "fencedb: skipped %s of %v, because %s", run, r.name, reason)
 }
 
-// conclude asks the database to mark the run, after its work has returned nil.
-func (o *Owner) conclude(ctx context.Context) error {
-	s, stopped := o.name.session, ctx.Err()
-	if stopped == nil {
-		stopped = o.Err()
+// tickText adds the date to a tick that stands for one, as midnights from 2001 to 9999 do.
+func tickText(tick int64) string {
+	const day, first, end = 86_400, 1_000_000_000, 253_402_300_800
+	if tick%day != 0 || tick < first || tick >= end {
+		return fmt.Sprint(tick)
 	}
-	o.stopCalls() // rolls back a Transact that is left open
-	steps, open, explicit := o.job.outcome()
-	if stopped != nil && !explicit { // work may have stopped halfway
-		return stopped
-	}
-	var first error
-	for _, tx := range open {
-		done, err := bounded(context.WithoutCancel(ctx), s, s.deadline, nil,
-			func(ctx context.Context) (bool, error) { return o.markOn(ctx, tx, steps) })
-		if done && err == nil {
-			o.outlast(tx)
-			return nil
-		} else if errors.Is(err, sql.ErrTxDone) {
-			continue
-		} else if s.sqlite { // tx has the write lock
-			return o.notDone(explicit, err, stopped)
-		} else if first == nil {
-			first = err
-		}
-	}
-	o.stopWork(nil)
-	o.asserted.Store(nil)
-	done, err := o.markOnPool(ctx, steps)
-	if errors.Is(err, ErrConnectionLost) {
-		return failure(ErrUnknownOutcome, "cannot confirm that %v is done: %v", o.name, err)
-	} else if done && err == nil {
-		return nil
-	}
-	return o.notDone(explicit, err, first, stopped)
-}
-
-// markOn returns false if the database declines the mark because of the steps.
-func (o *Owner) markOn(ctx context.Context, on querier, steps string) (bool, error) {
-	return value[bool](ctx, o.name.session, on, "SELECT fence.fence_finish($1, $2, $3, $4, $5, $6)",
-		o.with(o.job.last.Run, steps)...)
-}
-
-// markOnPool sends the mark even if ctx has ended. Without its mark the job would run again, so
-// after a lost connection it is repeated for one lease, while ctx and the ownership last.
-func (o *Owner) markOnPool(ctx context.Context, steps string) (bool, error) {
-	s := o.name.session
-	mark := func(ctx context.Context, pool runner) (bool, error) {
-		s.letRenewalFirst()
-		return committed(ctx, s, pool, func(on querier) (bool, error) {
-			return o.markOn(ctx, on, steps)
-		})
-	}
-	limited, cancel := context.WithTimeout(ctx, s.lease)
-	defer cancel()
-	done, err := repeatedOnPool(context.WithoutCancel(ctx), s, nil, mark)
-	for (isBroken(err) || isReadOnly(err)) && o.Sleep(limited, renewalPause(s.lease)) == nil {
-		last := err
-		done, err = repeatedOnPool(limited, s, o.ctx.Done(), mark)
-		if isReadOnly(err) || err != nil && limited.Err() != nil {
-			err = last // The new error would hide that the job may be marked.
-		}
-	}
-	return done, err
-}
-
-// notDone returns the first of these errors, or else says why the database has declined the mark.
-func (o *Owner) notDone(explicit bool, errs ...error) error {
-	for _, err := range errs {
-		if err != nil {
-			return o.noted(err)
-		}
-	}
-	reason := "one of its transactions was rolled back or is still open, or the server has crashed;" +
-		" to let one transaction decide whether the job is done, call Owner.Finish first in it"
-	if explicit {
-		reason = "no transaction that was given to Finish or FinishWith has committed"
-	}
-	return failure(nil, "the job %v is not done, because %s", o.name, reason)
+	return fmt.Sprintf("%d (%s)", tick, time.Unix(tick, 0).UTC().Format(time.DateOnly))
 }
 
 // Finish asserts the key and marks the run of Once as done, if the job's main transaction commits.
@@ -193,7 +121,8 @@ func (o *Owner) Finish(ctx context.Context, tx *sql.Tx) error {
 		return err
 	}
 	return o.explained(ctx, o.FinishWith(func(query string, values ...any) error {
-		return o.runIn(ctx, tx, query, values...)
+		_, err := o.valueIn[any](ctx, tx, query, values...)
+		return err
 	}))
 }
 
@@ -206,6 +135,7 @@ func (o *Owner) FinishWith(exec func(query string, values ...any) error) error {
 	if o.job == nil {
 		return errNoJob
 	}
+	o.job.explicit.Store(true)
 	query, values, err := o.Assertion()
 	if err != nil {
 		return err

@@ -20,7 +20,7 @@ func (o *Owner) release(mayJoin bool) error {
 		return nil
 	} else if mayJoin && tx != nil && !hasEnded(tx) {
 		o.releaseSent.Store(true)
-		if o.runIn(context.Background(), tx, release, o.with()...) == nil {
+		if _, err := o.valueIn[any](context.Background(), tx, release, o.with()...); err == nil {
 			o.logReleased()
 			close(o.answered)
 			o.name.wakeWaiters()
@@ -138,8 +138,8 @@ func (s *Session) sendOrQueue(r *queuedRelease) error {
 	return err
 }
 
-// repeatReleases sends one at a time, or each would open a connection. One that fails goes
-// behind the others.
+// repeatReleases sends one at a time, so that they do not crowd out other calls. One that fails
+// goes behind the others.
 func (s *Session) repeatReleases(first *queuedRelease) {
 	for again := true; !again || sleep(s.ctx, releasePause); {
 		again, _ = first.try(s)

@@ -5,7 +5,8 @@ import (
 	"database/sql"
 	"encoding/json"
 	"errors"
-	"sort"
+	"maps"
+	"slices"
 	"time"
 )
 
@@ -87,14 +88,12 @@ func (s *Session) hurry() {
 	}
 }
 
-func (s *Session) nearestToLossFirst() (owners []*Owner) {
+func (s *Session) nearestToLossFirst() []*Owner {
 	s.mu.Lock()
-	for owner := range s.owners {
-		owners = append(owners, owner)
-	}
+	owners := slices.Collect(maps.Keys(s.owners))
 	s.mu.Unlock()
-	sort.Slice(owners, func(i, j int) bool {
-		return owners[i].renewal.Load().awake.Before(owners[j].renewal.Load().awake)
+	slices.SortFunc(owners, func(a, b *Owner) int {
+		return a.renewal.Load().awake.Compare(b.renewal.Load().awake)
 	})
 	return owners
 }

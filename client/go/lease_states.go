@@ -109,8 +109,7 @@ func (o *Owner) inferred(reason error) string {
 
 // noted ends the ownership if err refuses this very owner, and returns err.
 func (o *Owner) noted(err error) error {
-	var refusal *Error
-	if errors.As(err, &refusal) && is(err, ErrRefused, ErrConflict) &&
+	if refusal, ok := errors.AsType[*Error](err); ok && is(err, ErrRefused, ErrConflict) &&
 		refusal.Detail["namespace"] == o.name.namespace && refusal.Detail["key"] == o.name.key {
 		o.lose(refusal)
 	}

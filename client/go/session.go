@@ -27,7 +27,8 @@ var sqlEdition string
 func SQLEdition() string { return sqlEdition }
 
 // Session renews the leases of any number of keys. It reserves one connection of the pool for
-// that, and borrows others for the length of a call. It is safe for concurrent use.
+// that. Its calls borrow one more, or as many as WithMaxConnections allows, and each transaction
+// borrows its own. It is safe for concurrent use.
 type Session struct {
 	db       *sql.DB
 	lease    time.Duration
@@ -43,11 +44,14 @@ type Session struct {
 	connected chan struct{} // closed when server is known
 	route     route
 	late      lateDials
-	spares    spares
 	outage    outage
 
 	failoverWait failoverWait
 	workRefused  atomic.Pointer[instant] // see noteLoginOfWork
+
+	maxConnections int           // 0 without WithMaxConnections
+	turns          chan struct{} // has an element for each call that uses the pool
+	toldOfQueue    atomic.Bool
 
 	idleAreHidden atomic.Bool // see connection_pool.go
 
@@ -108,7 +112,10 @@ func NewSession(ctx context.Context, db *sql.DB, options ...SessionOption) (*Ses
 	} else if s.maxStall != 0 && s.maxStall < s.lease {
 		return nil, failure(nil, "WithMaxStall must be at least the lease of %v, not %v", s.lease,
 			s.maxStall)
+	} else if s.maxConnections != 0 && s.maxConnections < 3 {
+		return nil, failure(nil, "WithMaxConnections must be at least 3, not %d", s.maxConnections)
 	}
+	s.turns = make(chan struct{}, max(s.maxConnections-1, 1))
 	s.deadline, s.warnAfter = callDeadline(s.lease), 10*s.lease
 	if db.Stats().MaxOpenConnections == 1 {
 		return nil, failure(ErrSetup,
@@ -163,7 +170,6 @@ func (s *Session) Close() (err error) {
 	}
 	s.stop()
 	s.abandonReleases()
-	s.spares.returnAll()
 	<-s.stopped
 	return err
 }

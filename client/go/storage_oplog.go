@@ -1,6 +1,7 @@
 package fencedb // A key's log.
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -33,10 +34,10 @@ func (o *Owner) Append(ctx context.Context, payload []byte) (int64, error) {
 	next := o.last.Load() + 1
 	s, lost, values := o.name.session, o.calls.Done(), o.with(next, payload)
 	var attempts atomic.Int32 // that may have stored it
-	_, err := repeatedOnPool(ctx, s, lost, func(ctx context.Context, on runner) (int64, error) {
+	_, err := queued(ctx, s, s.deadline, lost, func(ctx context.Context) (int64, error) {
 		attempts.Add(1)
 		s.letRenewalFirst()
-		idx, err := commit[int64](ctx, s, on,
+		idx, err := commit[int64](ctx, s, s.db,
 			"SELECT fence.fenced_append($1, $2, $3, $4, $5, $6)", values...)
 		if isReadOnly(err) {
 			attempts.Add(-1)
@@ -52,8 +53,8 @@ func (o *Owner) Append(ctx context.Context, payload []byte) (int64, error) {
 	if isReadOnly(err) || is(err, ErrConnectionLost, context.Canceled, context.DeadlineExceeded) {
 		answered = 0
 	}
-	var refusal *Error
-	neverStored := errors.As(o.noted(err), &refusal) && refusal.Detail["already_stored"] == false
+	refusal, refused := errors.AsType[*Error](o.noted(err))
+	neverStored := refused && refusal.Detail["already_stored"] == false
 	if attempts.Load() == 0 && o.Err() != nil {
 		return 0, o.Err()
 	} else if attempts.Load() > answered && !neverStored {
@@ -64,22 +65,32 @@ func (o *Owner) Append(ctx context.Context, payload []byte) (int64, error) {
 }
 
 // Read calls visit for each entry of the key's log whose idx is at least from, until visit returns
-// an error. It fetches 100 entries at a time, and holds no connection while visit runs. It fails if
-// the log ends before an entry that this owner knows of, unless that entry was trimmed.
+// an error. It fetches 100 entries at a time, and holds no connection while visit runs. With 0 as
+// from, it begins at the first entry that remains.
+//
+// It fails if it would skip entries that were trimmed, and the owner keeps its key. It also fails
+// if the log ends before an entry that this owner knows of, unless that entry was trimmed.
 func (o *Owner) Read(ctx context.Context, from int64, visit func(Entry) error) error {
 	ctx, cancel := o.pastStop(ctx)
 	defer cancel()
+	s := o.name.session
 	fields := func(entry *Entry) []any { return []any{&entry.Idx, &entry.Epoch, &entry.Payload} }
-	for s, lost := o.name.session, o.calls.Done(); o.Err() == nil; {
+	for {
 		values, last := []any{o.name.namespace, o.name.key, from}, o.last.Load()
-		page, err := repeatedOnPool(ctx, s, lost, func(ctx context.Context, on runner) ([]Entry, error) {
+		page, err := callAsOwner(ctx, o, nil, func(ctx context.Context, on querier) ([]Entry, error) {
 			return rows(ctx, s, on, fields, s.onPrimary("SELECT idx, coalesce(epoch, 0), payload"+
 				" FROM fence.oplog_read($1, $2, $3, NULL, 100)"), values...)
 		})
+		if err == nil && 1 <= from && from <= last && (len(page) == 0 || page[0].Idx != from) {
+			err = o.refuseTrimmed(ctx, from)
+		}
 		if err == nil && len(page) == 0 && from <= last && last > 0 {
-			return o.requireTrimmed(ctx, last)
-		} else if err != nil || len(page) == 0 {
-			return err
+			err = o.requireTrimmed(ctx, last)
+		}
+		if err != nil {
+			return cmp.Or(o.Err(), err)
+		} else if len(page) == 0 {
+			return nil
 		}
 		for _, entry := range page {
 			if err := visit(entry); err != nil || entry.Idx == math.MaxInt64 {
@@ -88,7 +99,20 @@ func (o *Owner) Read(ctx context.Context, from int64, visit func(Entry) error) e
 			from = entry.Idx + 1
 		}
 	}
-	return o.Err()
+}
+
+// refuseTrimmed is for a page that does not begin at from. The log may only have a gap there.
+func (o *Owner) refuseTrimmed(ctx context.Context, from int64) error {
+	s := o.name.session
+	through, err := ask[sql.NullInt64](ctx, s, o.calls.Done(),
+		s.onPrimary("SELECT fence.oplog_trimmed($1, $2)"), o.name.namespace, o.name.key)
+	if isUnknownFunction(err) { // The server is older than 0.11.0.
+		return nil
+	} else if err != nil || from > through.Int64 {
+		return err
+	}
+	return failure(nil, "the log of %v was trimmed through idx %d, so it cannot be read from idx %d;"+
+		" read a newer snapshot, or read from 0 to get what remains", o.name, through.Int64, from)
 }
 
 // requireTrimmed is for a read that has ended before an idx that was stored.

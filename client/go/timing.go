@@ -12,6 +12,9 @@ const (
 	eagerPollPause   = 100 * time.Millisecond // for each key that the session waits for
 	eagerWait        = 5 * time.Second
 
+	waitOverrun = 2 * time.Second
+	queueNotice = time.Second
+
 	longestWorkPause = 32 // times fleetInterval
 	// lateDeadline ends a late attempt to connect. Linux gives up on a silent host after 127 s.
 	lateDeadline = 5 * time.Minute

@@ -38,7 +38,7 @@ func (m *marked[T]) text(ctx context.Context, query string, values ...any) (stri
 		m.id = "fence_transaction"
 		answer, err := m.inner.text(ctx, query, values...)
 		if err == nil {
-			_, err = m.inner.text(ctx, "SAVEPOINT "+m.id)
+			err = lend(ctx, m.inner, m.id)
 		}
 		return answer, err
 	}
@@ -56,7 +56,7 @@ func (m *marked[T]) checkOpen(ctx context.Context) error {
 		if err != nil && strings.Contains(err.Error(), "no such savepoint") {
 			return errNotOpen
 		}
-		return nil
+		return ctx.Err()
 	}
 	id, err := m.inner.text(ctx, m.session.onPrimary(currentID))
 	if err == nil && id != m.id {

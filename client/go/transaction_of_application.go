@@ -13,18 +13,18 @@ import (
 func (o *Owner) Assert(ctx context.Context, tx *sql.Tx) error {
 	ctx, cancel := o.pastStop(ctx)
 	defer cancel()
-	return o.job.attempt(tx, func() error {
-		s := o.name.session
-		if loss := o.Err(); loss != nil {
-			return loss
-		}
-		o.asserted.Store(tx)
-		o.watch(tx)
-		_, err := bounded(ctx, s, s.deadline, nil, func(ctx context.Context) (any, error) {
-			return nil, o.assertIn(ctx, standardTx{session: s, tx: tx})
-		})
-		return o.explained(ctx, err)
-	})
+	if loss := o.Err(); loss != nil {
+		return loss
+	} else if o.job != nil {
+		o.job.noteAsserted(tx)
+	}
+	o.asserted.Store(tx)
+	o.watch(tx)
+	_, err := o.valueIn[any](ctx, tx, assert, o.with()...)
+	if err == nil {
+		o.Progress()
+	}
+	return o.explained(ctx, err)
 }
 
 // Assertion returns the SQL and the parameters that assert the key, for a transaction that is not a
@@ -34,12 +34,9 @@ func (o *Owner) Assert(ctx context.Context, tx *sql.Tx) error {
 // Run the statement in the transaction that writes: on a pool it fences nothing, and may not fail.
 // The values hold the writer, so keep them from a library that logs parameters.
 //
-// Commit before the key is released. A job of Once that uses Assertion must also call FinishWith or
-// Finish.
+// Commit before the key is released. In a job of Once, commit before the work returns, because the
+// client cannot see that such a transaction is open.
 func (o *Owner) Assertion() (query string, values []any, err error) {
-	if o.job != nil {
-		o.job.explicit.Store(true)
-	}
 	if loss := o.Err(); loss != nil {
 		return "", nil, loss
 	}
@@ -48,13 +45,14 @@ func (o *Owner) Assertion() (query string, values []any, err error) {
 	return o.name.session.dialect(assert), revealed(o.with()), nil
 }
 
-// runIn runs a statement in the application's transaction.
-func (o *Owner) runIn(ctx context.Context, tx *sql.Tx, query string, values ...any) error {
+// valueIn is value in the application's transaction.
+func (o *Owner) valueIn[T any](ctx context.Context, tx *sql.Tx, query string,
+	values ...any) (T, error) {
 	s := o.name.session
-	_, err := bounded(ctx, s, s.deadline, nil, func(ctx context.Context) (any, error) {
-		return value[any](ctx, s, tx, query, values...)
+	result, err := bounded(ctx, s, s.deadline, nil, func(ctx context.Context) (T, error) {
+		return value[T](ctx, s, tx, query, values...)
 	})
-	return o.noted(err)
+	return result, o.noted(err)
 }
 
 // outlast makes the release a part of tx, and keeps the contexts alive, because database/sql rolls
@@ -100,11 +98,11 @@ func (o *Owner) explain(ctx context.Context, err error) (unchecked bool, _ error
 		_, refusal := ask[any](ctx, s, o.ctx.Done(), check, o.with()...)
 		unchecked = o.noted(refusal) != nil && !isPoolClosed(refusal)
 	}
-	var own *Error
+	_, own := errors.AsType[*Error](err)
 	switch loss := o.Err(); {
 	case loss != nil && is(err, ErrConnectionLost, context.Canceled, sql.ErrTxDone):
 		err = loss
-	case loss != nil && loss != errReleased && !errors.As(err, &own):
+	case loss != nil && loss != errReleased && !own:
 		err = join(loss, err, o.writer())
 	}
 	return unchecked, err

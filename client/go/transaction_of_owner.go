@@ -14,14 +14,12 @@ type transaction interface {
 	text(ctx context.Context, query string, values ...any) (string, error)
 	commit(ctx context.Context) error
 	rollback() error
-	// standard returns nil unless the transaction is one of database/sql.
-	standard() *sql.Tx
 }
 
 type standardTx struct {
-	session   *Session
-	tx        *sql.Tx
-	committed func() // from lendUntil; nil unless this package commits
+	session *Session
+	tx      *sql.Tx
+	end     func() // returns its connection to the pool, unless database/sql does that
 }
 
 func (t standardTx) text(ctx context.Context, query string, values ...any) (string, error) {
@@ -30,26 +28,13 @@ func (t standardTx) text(ctx context.Context, query string, values ...any) (stri
 }
 
 func (t standardTx) commit(context.Context) error {
-	err := t.tx.Commit()
-	if err == nil {
-		t.committed()
-	}
-	return err
+	defer t.end()
+	return t.tx.Commit()
 }
 
-func (t standardTx) rollback() error   { return t.tx.Rollback() }
-func (t standardTx) standard() *sql.Tx { return t.tx }
-
-func (o *Owner) assertIn(ctx context.Context, tx transaction) (err error) {
-	if o.job != nil {
-		err = o.job.step(ctx, o, tx)
-	} else {
-		_, err = tx.text(ctx, assert, o.with()...)
-	}
-	if err == nil {
-		o.Progress()
-	}
-	return err
+func (t standardTx) rollback() error {
+	defer t.end()
+	return t.tx.Rollback()
 }
 
 // Transact calls work in a transaction that has asserted the key. It commits if work returns nil,
@@ -74,13 +59,10 @@ func (o *Owner) Transact(ctx context.Context, work func(*sql.Tx) error) error {
 func (o *Owner) transact(ctx context.Context, work func(context.Context, *sql.Tx) error) error {
 	s := o.name.session
 	return asOwner(ctx, o, func(life, attempt context.Context) (standardTx, error) {
-		t, err := s.beginFor(life, attempt) // database/sql rolls back when life ends
-		if err == nil && o.job != nil {
-			o.job.own.Store(t.tx, true)
-		}
-		return t, err
+		return s.beginFor(life, attempt) // which rolls back when life ends
 	}, func(life context.Context, t standardTx) error {
 		if o.job != nil {
+			o.job.own.Store(t.tx, true)
 			defer o.job.own.Delete(t.tx)
 		}
 		return work(life, t.tx)
@@ -95,21 +77,23 @@ type opener[T transaction] func(life, attempt context.Context) (T, error)
 // asOwner is every Transact.
 func asOwner[T transaction](ctx context.Context, o *Owner, open opener[T],
 	work func(life context.Context, tx T) error) error {
+	if o.job != nil {
+		o.job.running.Add(1)
+		defer o.job.running.Add(-1)
+	}
 	ctx, done := o.inTurn(ctx)
 	defer done()
 	s, lost := o.name.session, o.calls.Done()
 	life, cancel := until(ctx, lost)
 	defer cancel()
-	var tx *marked[T]
-	if err := o.job.attempt(nil, func() (err error) {
-		if err = o.Err(); err == nil {
-			tx, err = beginAsserted(life, o, open)
-		}
-		return err
-	}); err != nil {
+	if loss := o.Err(); loss != nil {
+		return loss
+	}
+	tx, err := beginAsserted(life, o, open)
+	if err != nil {
 		return o.explained(ctx, err)
 	}
-	defer o.watch(tx.standard())()
+	defer o.watch(nil)()
 	send := func(ctx context.Context, limit time.Duration, call func(context.Context) error) error {
 		_, err := bounded(ctx, s, limit, lost, func(ctx context.Context) (any, error) {
 			return nil, call(ctx)
@@ -117,7 +101,7 @@ func asOwner[T transaction](ctx context.Context, o *Owner, open opener[T],
 		return err
 	}
 
-	err := work(life, tx.inner)
+	err = work(life, tx.inner)
 	if err == nil {
 		err = o.Err()
 	}
@@ -125,7 +109,9 @@ func asOwner[T transaction](ctx context.Context, o *Owner, open opener[T],
 		err = send(life, s.deadline, tx.checkOpen)
 	}
 	if err != nil {
-		tx.endedEarly = s.sqlite && isLocked(err) && tx.checkOpen(life) != nil
+		if s.sqlite { // The check also ends the loan, which must come before the rollback.
+			tx.endedEarly = tx.checkOpen(life) == errNotOpen && (isLocked(err) || isRefusedCommit(err))
+		}
 		_ = send(context.WithoutCancel(ctx), s.deadline, func(context.Context) error { return tx.rollback() })
 		return tx.unlessStored(life, o.explained(ctx, err), o.writer())
 	}
@@ -148,7 +134,8 @@ func beginAsserted[T transaction](life context.Context, o *Owner,
 			return nil, err
 		}
 		tx := &marked[T]{transaction: inner, inner: inner, session: s}
-		if err = o.assertIn(ctx, tx); err == nil {
+		if _, err = tx.text(ctx, assert, o.with()...); err == nil {
+			o.Progress()
 			err = ctx.Err() // the caller has stopped waiting for this attempt
 		}
 		if err != nil {

@@ -132,5 +132,3 @@ func (t nativeTx[Tag, Row]) rollback() error {
 	defer t.call.mu.Unlock()
 	return t.call.rollBack(t.tx)
 }
-
-func (nativeTx[Tag, Row]) standard() *sql.Tx { return nil }

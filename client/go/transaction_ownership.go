@@ -22,8 +22,8 @@ func callAsOwner[T any](ctx context.Context, o *Owner, tx *sql.Tx,
 		})
 		return result, o.explained(ctx, err)
 	}
-	result, err = repeatedOnPool(ctx, s, lost, func(ctx context.Context, on runner) (T, error) {
-		return statements(ctx, on)
+	result, err = queued(ctx, s, s.deadline, lost, func(ctx context.Context) (T, error) {
+		return statements(ctx, s.db)
 	})
 	if o.noted(err) != nil && o.Err() != nil {
 		err = o.Err()
@@ -49,7 +49,7 @@ func (o *Owner) change(ctx context.Context, tx *sql.Tx,
 		} else if s.letRenewalFirst(); s.sqlite {
 			return nil, statement(ctx, on)
 		}
-		own, err := s.begin(ctx, on.(runner), &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+		own, err := s.begin(ctx, s.db, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
 		if err != nil {
 			return nil, err
 		}

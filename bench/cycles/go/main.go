@@ -23,8 +23,9 @@ const namespace = "cycles"
 var (
 	ctx     = context.Background()
 	pool    = must(sql.Open("pgx", os.Args[1])) // of the advisory locks
-	session = must(fencedb.NewSession(ctx, must(sql.Open("pgx", os.Args[1])),
-		fencedb.WithLabel("cycler")))
+	db      = must(sql.Open("pgx", os.Args[1]))
+	session = must(fencedb.NewSession(ctx, db, fencedb.WithLabel("cycler"),
+		fencedb.WithMaxConnections(9)))
 )
 
 func must[T any](value T, err error) T {
@@ -141,6 +142,7 @@ func ms(word string) time.Duration {
 func main() {
 	pool.SetMaxOpenConns(10)
 	pool.SetMaxIdleConns(10)
+	db.SetMaxIdleConns(64) // Each caller's transaction has a connection of its own.
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		words := strings.Fields(lines.Text())
 		var callers []*caller

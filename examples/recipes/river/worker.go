@@ -77,7 +77,8 @@ func main() {
 	defer stop()
 	pool, err := pgxpool.New(ctx, "pool_max_conns=4 connect_timeout=5") // one pool for all
 	check(err)
-	session, err := fencedb.NewSession(ctx, stdlib.OpenDBFromPool(pool))
+	// Each job takes a key, so the session's calls may use the whole pool.
+	session, err := fencedb.NewSession(ctx, stdlib.OpenDBFromPool(pool), fencedb.WithMaxConnections(4))
 	check(err)
 	defer session.Close()
 

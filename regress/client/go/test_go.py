@@ -149,12 +149,12 @@ def test_the_leader_of_the_guide(build_leader, engine, place, database, start, r
 def test_the_manuals_job_request_and_fleet(build_leader, place, database, place_server, start):
     text = GUIDE.read_text() + (variant.TOP / "docs/reference/go.md").read_text()
     blocks = [body for _, body in transcript.BLOCK.findall(text)]
-    leader, job, request, fleet = (next(body for body in blocks if words in body) for words in (
-        "// leader.go", "session.Once(", "settle :=", "session.Join("))
+    leader, job, pool, request, fleet = (next(body for body in blocks if words in body) for words in (
+        "// leader.go", "session.Once(", "WithMaxConnections", "settle :=", "session.Join("))
     lead = leader[leader.index("\tcheck(session.Lead("):leader.index("}\n\nfunc check")]
     program = build_leader(
         (lead, f'{job}check(err)\nlog.Print("ran ", ran)\n'
-               f'{request}check(settle(ctx, "7"))\n{fleet}'),
+               f'{{\n{pool}{request}check(settle(ctx, "7"))\nsession.Close()\n}}\n{fleet}'),
         ('sql.Open("pgx", "")', f'sql.Open("pgx", "{Stage("go", place, database, None).url()}")'))
     for statement in ("CREATE TABLE report(due timestamptz)",
                       "SELECT fence_protect('report', 'cron', '[]', 'report')",

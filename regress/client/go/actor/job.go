@@ -115,8 +115,7 @@ func (j *job) take(verb, connection string) {
 		fmt.Println(j.id, "paused")
 		_ = slow(j.ctx, tx)
 	case "pause":
-		fmt.Println(j.id, "paused")
-		<-j.resume
+		j.pause()
 	default:
 		_, _ = tx.Exec(map[string]string{"savepoint": "SAVEPOINT s", "undo": "ROLLBACK TO s",
 			"spoil": "SELECT 1 / 0"}[verb])

@@ -86,12 +86,27 @@ func restart(tx *sql.Tx) error {
 	return err
 }
 
+func (o *order) pause() {
+	fmt.Println(o.id, "paused")
+	<-o.resume
+}
+
+func (o *order) script(tx *sql.Tx) error {
+	for statement := range strings.SplitSeq(strings.Join(o.words[2:], " "), ";") {
+		if strings.TrimSpace(statement) == "pause" {
+			o.pause()
+		} else {
+			_, _ = tx.Exec(statement)
+		}
+	}
+	return nil
+}
+
 func (o *order) write(ctx context.Context, owner *fencedb.Owner, note string, finish bool) error {
 	work := func(ctx context.Context, tx *sql.Tx) error {
 		_, err := tx.ExecContext(ctx, "INSERT INTO work VALUES ($1, $2, $3)", o.words[1], owner.Epoch(), note)
 		if err == nil && o.words[len(o.words)-1] == "pause" {
-			fmt.Println(o.id, "paused")
-			<-o.resume
+			o.pause()
 		}
 		if err == nil && o.words[len(o.words)-1] == "restart" {
 			err = restart(tx)
@@ -153,7 +168,9 @@ func (o *order) obey() (any, error) {
 	case "read":
 		var payloads []string
 		err := owner.Read(ctx, number(words[2]), func(entry fencedb.Entry) error {
-			payloads = append(payloads, string(entry.Payload))
+			if payloads = append(payloads, string(entry.Payload)); len(payloads) == 1 && words[3] == "pause" {
+				o.pause()
+			}
 			return nil
 		})
 		if payloads == nil {
@@ -170,6 +187,8 @@ func (o *order) obey() (any, error) {
 		return o.snapshot(owner, words[2], number(words[3]), words[4])
 	case "write":
 		return "", o.write(ctx, owner, words[2], false)
+	case "script":
+		return "", owner.Transact(ctx, o.script)
 	case "once":
 		ran, err := session.Once(ctx, "scene", key, number(words[2]), func(ctx context.Context, owner *fencedb.Owner) error {
 			return o.write(ctx, owner, words[2], true)
@@ -226,7 +245,8 @@ func (o *order) answer() {
 func main() {
 	var err error
 	options := []fencedb.SessionOption{
-		fencedb.WithLease(milliseconds(os.Args[2])), fencedb.WithLabel(os.Args[3])}
+		fencedb.WithLease(milliseconds(os.Args[2])), fencedb.WithLabel(os.Args[3]),
+		fencedb.WithMaxConnections(int(number(os.Getenv("MAX_CONNECTIONS"))))}
 	if len(os.Args) > 4 { // late
 		options = append(options, fencedb.WithLazyConnect())
 	}

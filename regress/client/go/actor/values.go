@@ -30,8 +30,7 @@ func (o *order) snapshot(owner *fencedb.Owner, text string, through int64, end s
 		if answer = fmt.Sprint(removed, ",", value); end == "fail" {
 			return errors.New("thrown")
 		} else if end == "pause" {
-			fmt.Println(o.id, "paused")
-			<-o.resume
+			o.pause()
 		}
 		return err
 	})

@@ -237,6 +237,8 @@ func TestBadInputNamesItsCause(t *testing.T) {
 	}
 	_, err := fencedb.NewSession(ctx, s.db, fencedb.WithLease(30))
 	s.says(err, "not 30ns")
+	_, err = fencedb.NewSession(ctx, s.db, fencedb.WithMaxConnections(2))
+	s.says(err, "at least 3, not 2")
 	one := drivers.Open(url)
 	one.SetMaxOpenConns(1)
 	_, err = fencedb.NewSession(ctx, one)

@@ -105,20 +105,32 @@ func TestFinishFailsAfterACommitStatement(t *testing.T) {
 	}), "is not done")
 }
 
-func TestConcurrentTransactionsOfAJobAllCount(t *testing.T) {
+func TestTheErrorOfAMarkInAnAbortedTransactionIsReturned(t *testing.T) {
+	needsPostgreSQL(t)
 	s := open(t)
-	s.is(s.once(1, func(ctx context.Context, owner *fencedb.Owner) error {
-		results := make(chan error)
-		for i := 0; i < 8; i++ {
-			go func() { results <- owner.Transact(ctx, s.insert) }()
-		}
-		for i := 0; i < 8; i++ {
-			s.is(<-results, nil)
-		}
+	tx := s.begin()
+	defer tx.Rollback()
+	err := s.once(1, func(ctx context.Context, owner *fencedb.Owner) error {
+		s.is(owner.Assert(ctx, tx), nil)
+		_, _ = tx.Exec("SELECT 1 / 0")
 		return nil
-	}), nil)
+	})
+	s.says(err, "is not done, because")
+	s.says(err, "current transaction is aborted")
+}
 
-	s.isDone(1)
+func TestFinishInATransactThatIsLeftOpenDoesNotCount(t *testing.T) {
+	s := open(t)
+	finished, returned := make(chan error), make(chan struct{})
+	defer close(returned)
+	s.says(s.once(1, func(ctx context.Context, owner *fencedb.Owner) error {
+		go owner.Transact(ctx, func(tx *sql.Tx) error {
+			finished <- owner.Finish(ctx, tx)
+			<-returned
+			return nil
+		})
+		return <-finished
+	}), "is not done, because")
 }
 
 func TestAnOvertakenTickIsLogged(t *testing.T) {
@@ -143,8 +155,8 @@ func TestAJobOnAPgxpool(t *testing.T) {
 	pool, err := pgx.NewPool(ctx, url)
 	s.is(err, nil)
 	defer pool.Close()
-	job := func(finishOn string, commit bool) error {
-		return s.once(1, func(ctx context.Context, owner *fencedb.Owner) error {
+	job := func(tick int64, finishOn string, commit bool) error {
+		return s.once(tick, func(ctx context.Context, owner *fencedb.Owner) error {
 			tx, err := pool.Begin(ctx)
 			s.is(err, nil)
 			defer tx.Rollback(ctx)
@@ -170,10 +182,11 @@ func TestAJobOnAPgxpool(t *testing.T) {
 		})
 	}
 
-	s.says(job("", false), "FinishWith")
-	s.says(job("tx", false), "FinishWith")
-	s.says(job("pool", true), "25P01")
-	s.is(job("tx", true), nil)
+	s.says(job(1, "tx", false), "FinishWith")
+	s.says(job(1, "pool", true), "25P01")
+	s.is(job(1, "tx", true), nil)
 	s.isDone(1)
-	s.equal(s.rows(), 1)
+	s.is(job(2, "", true), nil)
+	s.isDone(2)
+	s.equal(s.rows(), 2)
 }

@@ -50,7 +50,7 @@ func TestAJobThatCommitsAndReturnsNilIsDone(t *testing.T) {
 	s.equal(s.rows("work"))(1)
 }
 
-func TestAJobIsDoneOnlyIfItsLastTransactionCommits(t *testing.T) {
+func TestACaughtErrorKeepsAJobDueOnlyAfterFinish(t *testing.T) {
 	s := open(t)
 	job := func(finishes bool, result error) fencedb.Work {
 		return func(ctx context.Context, owner *fencedb.Owner) error {
@@ -67,12 +67,12 @@ func TestAJobIsDoneOnlyIfItsLastTransactionCommits(t *testing.T) {
 			return nil
 		}
 	}
-	for _, finishes := range []bool{false, true} {
-		_, err := s.once(1, job(finishes, os.ErrClosed))
-		s.says(err, "is not done")
-	}
+	_, err := s.once(1, job(true, os.ErrClosed))
+	s.says(err, "is not done")
 	s.equal(s.once(1, job(true, nil)))(true, nil)
 	s.equal(s.once(1, job(true, nil)))(false, nil)
+	s.equal(s.once(2, job(false, os.ErrClosed)))(true, nil)
+	s.equal(s.once(2, job(false, nil)))(false, nil)
 	s.equal(s.rows("work"))(1)
 }
 
