@@ -9,7 +9,7 @@ const { Pool } = require('pg');
 const { address, connect } = require('../trips/connect');
 
 const NAMESPACE = 'cycles', INSERT = 'INSERT INTO written VALUES ($1)';
-const session = new Session(connect, { label: 'cycler' });
+const session = new Session(connect, { label: 'cycler', maxConnections: 9 });
 const plain = new Pool(address), hooked = followOwner(new Pool(address));
 
 const hold = (workMs) => async (owner) => {

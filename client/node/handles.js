@@ -9,7 +9,7 @@ const { Contended, Refused } = require('./errors');
 const { STOP_TIMEOUT, awaitStopped, serve } = require('./lead');
 const { take } = require('./lease/campaign');
 const { WorkPauses, logFailedWork } = require('./lease/failed_work');
-const { Job } = require('./lease/job');
+const { Job, describeTick } = require('./lease/job');
 const { scopes } = require('./lease/scope');
 const { Lease } = require('./lease/states');
 const { staysStuck } = require('./lease/stuck_work');
@@ -186,8 +186,9 @@ class PeriodicJob {
       return session.releases.release(lease).then(() => end);
     }
 
-    warnOfOverrun(lease, tick, end, period);
-    const what = `tick ${tick} of`, runs = tick === this.#failed.tick ? this.#failed.runs + 1 : 1;
+    warnOfOverrun(job, end, period);
+    const what = `${describeTick(tick)} of`;
+    const runs = tick === this.#failed.tick ? this.#failed.runs + 1 : 1;
     const retryAt = () => Math.min(now() + runPause(session.lease, runs), end);
     const run = serve(lease, owner,
       { work: () => work(owner, tick), retry: true, what, stopping, retryAt })
@@ -223,14 +224,14 @@ function every(session, names, schedule) {
 
 /**
  * Warns at the end of each period that a run outlasts, while it has its key.
- * @param {Lease} lease @param {number} tick @param {number} end of its period
- * @param {number} period
+ * @param {Job} job @param {number} end of its period @param {number} period
  */
-async function warnOfOverrun(lease, tick, end, period) {
+async function warnOfOverrun(job, end, period) {
+  const { lease } = job;
   for (const began = now(); ; end += period * Math.floor(1 + (now() - end) / period)) {
     await pauseUntil(end, lease.signal);
     if (lease.signal.aborted) return;
-    lease.session.logger.warn('overrun', `still runs tick ${tick} of ${lease}, which began`
+    lease.session.logger.warn('overrun', `still runs ${job}, which began`
       + ` ${((now() - began) / 1000).toFixed(1)} s ago and has outlasted its period; the next tick`
       + ' waits for it, unless maxHold ends it', { subject: lease });
   }

@@ -70,7 +70,7 @@ export interface Warning {
     | 'outage-ended' | 'not-released' | 'cannot-evict' | 'overtaken' | 'implausible-interval'
     | 'work-failed' | 'drain-expired' | 'waiting-for-connection' | 'left-fleet' | 'still-running'
     | 'stalled' | 'no-progress' | 'stuck' | 'overrun' | 'left-open' | 'never-current'
-    | 'skipped' | 'done-despite-failure' | 'not-done' | 'abandoned' | string & {};
+    | 'skipped' | 'done-despite-failure' | 'not-done' | 'abandoned' | 'calls-queued' | string & {};
   /** One line, with control characters escaped. Its wording may change. */
   message: string;
   /** The same line, under the name that pino reads. It is always set. */
@@ -135,8 +135,8 @@ export interface ConnectionOptions {
    * The most connections to PostgreSQL, at least 3. One renews, one is kept for calls such as
    * `acquire`, and calls and transactions share the rest in order of arrival. A transaction waits
    * for a connection while its key is owned. Nested transactions, and a fleet's two, may exceed the
-   * limit. By default, calls that overlap make the session open up to 9, unless `connect` takes them
-   * from a pool, and transactions have no limit. SQLite ignores it.
+   * limit. By default, all calls share one connection, and transactions have no limit. Set it if
+   * many callers share the session, as when each request takes a key. SQLite ignores it.
    */
   maxConnections?: number;
 }
@@ -150,7 +150,8 @@ export interface HoldOptions<D = number> {
   maxHold?: D;
   /**
    * Ends the wait for the key, so that the call rejects with the signal's reason. Once the key is
-   * acquired, its only effect is that a job no longer repeats its mark after a lost connection.
+   * acquired, its only effect is that a job no longer repeats its mark after a lost connection. To
+   * have a cancelled job repeated, call `signal.throwIfAborted()` in its work.
    */
   signal?: AbortSignal;
 }
@@ -371,9 +372,9 @@ export interface Leader<Db = any> extends Handle {
 }
 
 /**
- * Owns any number of keys. It opens two connections at its first call, or one on SQLite, and more
- * while calls overlap. It keeps the process alive until it is closed. Losses and long waits go to
- * its `logger`.
+ * Owns any number of keys. It opens two connections at its first call, or one on SQLite, and one
+ * for each open `transaction`. With `maxConnections`, calls that overlap open further ones too.
+ * It keeps the process alive until it is closed. Losses and long waits go to its `logger`.
  */
 export class Session<Db extends Connection = Connection> {
   /**
@@ -424,18 +425,16 @@ export class Session<Db extends Connection = Connection> {
    * job if this tick or a later one is done, or becomes done during the wait.
    *
    * The tick is done when the transaction given to `Owner.finish` commits. Without that call, it is
-   * done when `work` returns, unless one of the errors below is thrown. A skip is logged.
+   * done when `work` returns, whatever errors `work` has caught. To have a run repeated, let its
+   * error leave `work`. A skip is logged.
    * @param namespace The group of keys, 1 to 255 bytes. It need not be created first.
    * @param key The job's name, 1 to 1,024 bytes.
    * @param tick Identifies this run. With the option `minInterval`, it may be null or left out.
    * @param options May be left out.
    * @param work The job, which runs as the key's owner.
    * @returns the result of `work`, or undefined if the job was skipped
-   * @throws {FenceError} if `work` returns but the tick cannot count as done. On a hooked pool, that
-   *   is so if `work` tried to write and none of its writes committed. With `transaction`,
-   *   `assertOn` and `wrap`, it is so if the last transaction was rolled back. It is also so if
-   *   `work` left a transaction open, or used `owner.assertion` without `owner.finish`. See "When a
-   *   job is done" in docs/reference/clients.md.
+   * @throws {FenceError} if `work` returns but the job stays due, as when `finish` has not committed
+   *   or `work` has left a transaction open. See "When a job is done" in docs/reference/clients.md.
    * @throws {TypeError} if the tick is text, but no date of the calendar.
    * @throws {SetupError} if the stored tick is days ahead of the clock, and this tick is not.
    * @throws any error of `work`, and what `Session.acquire` throws.
@@ -641,7 +640,9 @@ export class Owner<Db = any> {
 
   /**
    * Yields the log's entries, fetching about 4 MiB at a time.
-   * @param fromIdx The lowest idx to yield. The default is 0.
+   * @param fromIdx The lowest idx to yield. Without it, or with 0, the read begins at the first
+   *   entry that remains.
+   * @throws {FenceError} if `fromIdx` was trimmed, or a trim overtakes the read. The key is kept.
    */
   read(fromIdx?: bigint | number): AsyncGenerator<Entry, void, undefined>;
 
@@ -712,7 +713,8 @@ export class Owner<Db = any> {
   /**
    * The SQL and the parameters that assert the key, for libraries that `Owner.assertOn` does not
    * accept. The client cannot see the transaction in which you run it, so commit before the
-   * release. Reading this property throws `Refused` if the key is lost.
+   * release, and before the work of a job returns. Reading this property throws `Refused` if the key
+   * is lost.
    */
   readonly assertion: Assertion;
 
@@ -737,7 +739,10 @@ export class Owner<Db = any> {
    * in the background.
    */
   release(): Promise<void>;
-  /** The same as `release`, for `await using`. */
+  /**
+   * The same as `release`, for `await using`. That does not make the owner current, so `followOwner`
+   * does not fence the queries that follow. Run them in `Owner.use`, or pass the work to `acquire`.
+   */
   [Symbol.asyncDispose](): Promise<void>;
   /** Gives `JSON.stringify` the owner without its writer, which is a secret. */
   toJSON(): { namespace: string; key: string; epoch: string };

@@ -58,7 +58,7 @@ class Owner {
       }
       const early = owner.#ended, ownership = owner.#ownership;
       await owner.#leave('success');
-      if (early && ownership.steps) await ownership.settle();  // throws unless it is done
+      if (early && ownership.verdict) await ownership.settle();  // throws unless it is done
       return result;
     };
   }
@@ -145,11 +145,11 @@ class Owner {
   /** @param {Cause} cause */
   async #giveUp(cause) {
     const lease = this.#lease, { leases, releases } = lease.session;
-    const ownership = this.#ownership, { steps, queue } = ownership;
+    const ownership = this.#ownership, { verdict, queue } = ownership;
     const turn = queue.enter();
-    if (turn) await ownership.awaitEarlier(turn, steps && cause !== 'release');
+    if (turn) await ownership.awaitEarlier(turn, cause === 'release' ? undefined : verdict);
     // A release in the application's transaction would let a failed job's writes commit.
-    const settles = cause === 'success' || cause === 'release' && !steps;
+    const settles = cause === 'success' || cause === 'release' && !verdict;
     let released = false, mayPass = false;
     try {
       if (settles) released = await ownership.settle();

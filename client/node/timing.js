@@ -11,7 +11,6 @@ const fleetInterval = (lease) => Math.min(lease / 10, 1000);
 
 module.exports = {
   RENEWAL_BATCH: 2000,  // keys in one statement, so that its deadline need not grow with them
-  FURTHER_CONNECTIONS: 7,  // the most that calls make a session open, by default
   RELEASE_DEADLINE: 2000,
   RELEASE_PAUSE: 200,
   TERM_INTERVAL: 250,
@@ -22,6 +21,7 @@ module.exports = {
   IDLE_LIMIT: 5000,
   PING_AFTER: 10_000,
   PING_DEADLINE: 1000,
+  QUEUE_NOTICE: 1000,
   GROWTH_PAUSE: 5000,
   LONGEST_JOB_PAUSE,
   callDeadline,

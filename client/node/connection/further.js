@@ -8,15 +8,16 @@ const { Dialer } = require('./dial');
 
 /** @typedef {(connection: Connection) => void} Admit */
 
-const KEPT = 2;  // so many stay open however long they are idle
-
 class Further {
   #newConnection; #hasBroken;
   /** @type {Set<Connection>} */
   #all = new Set();
   /** Those in use or being opened that count towards the limit. @type {Set<Connection>} */
   #counted = new Set();
-  /** The last is used first, so that the surplus of a burst stays idle. @type {Connection[]} */
+  /**
+   * The last is used first, so that the surplus of a burst stays idle.
+   * @type {{connection: Connection, closesAt: number}[]}
+   */
   #idle = [];
   /** @type {Map<Admit, 'call' | 'transaction'>} */
   #waiting = new Map();
@@ -24,8 +25,6 @@ class Further {
   #growing = 0; #growsAt = 0;
   /** Until then, they give way: none is added, and each is closed after its use. */
   #keepsAt = 0;
-  /** Calls open no further connection while so many are in use. With 0, they use none. */
-  mostForCalls;
   /** @type {NodeJS.Timeout | undefined} */
   #timer;
 
@@ -37,9 +36,9 @@ class Further {
     this.#newConnection = newConnection;
     this.#hasBroken = hasBroken;
     this.most = most;
-    this.mostForCalls = this.limited ? most : 0;
   }
 
+  /** Only then may calls use them. */
   get limited() { return this.most < Infinity; }
   get full() { return this.#counted.size >= this.most; }
 
@@ -51,8 +50,8 @@ class Further {
   }
 
   #popIdle() {
-    for (let connection; (connection = this.#idle.pop()); this.#discard(connection)) {
-      if (connection.db) return connection;
+    for (let idle; (idle = this.#idle.pop()); this.#discard(idle.connection)) {
+      if (idle.connection.db) return idle.connection;
     }
   }
 
@@ -110,7 +109,7 @@ class Further {
         this.#counted.add(connection);
         this.#waiting.delete(admit);
         admit(connection);
-      } else if (mayGrow && this.#counted.size < this.mostForCalls && ++calls > this.#growing) {
+      } else if (mayGrow && ++calls > this.#growing) {
         this.#grow();
       }
     }
@@ -136,7 +135,7 @@ class Further {
     // Only a limit says how many clients of the application's pool the session may keep.
     const keeps = connection.db && !connection.inTransaction && now() >= this.#keepsAt
       && (this.limited || !connection.db.release);
-    if (keeps) this.#idle.push(connection);
+    if (keeps) this.#idle.push({ connection, closesAt: now() + IDLE_LIMIT });
     else this.#discard(connection);
     this.#serve();
     if (!this.#timer) this.#shrink();
@@ -144,10 +143,10 @@ class Further {
 
   #shrink = () => {
     this.#timer = undefined;
-    while (!this.#timer && this.#idle.length > Math.min(KEPT, this.most)) {
-      const left = this.#idle[0].answeredAt + IDLE_LIMIT - now();
+    while (!this.#timer && this.#idle.length > 0) {
+      const left = this.#idle[0].closesAt - now();
       if (left > 0) this.#timer = setTimeout(this.#shrink, left).unref();
-      else this.#discard(this.#idle.splice(0, 1)[0]);
+      else this.#discard(this.#idle.splice(0, 1)[0].connection);
     }
   };
 
@@ -170,12 +169,12 @@ class Further {
     this.#serve();
   }
 
-  closeIdle() { for (const connection of this.#idle) connection.close(); }
+  closeIdle() { for (const { connection } of this.#idle) connection.close(); }
 
   close() {
     this.#growsAt = Infinity;
     clearTimeout(this.#timer);
-    for (const connection of this.#idle.splice(0)) this.#discard(connection);
+    for (const { connection } of this.#idle.splice(0)) this.#discard(connection);
     for (const connection of this.#all) connection.end();
   }
 }

@@ -2,7 +2,7 @@
 // A session's connections: one for short calls, one for renewals, and further ones.
 const { now } = require('../clock');
 const { ConnectionLost, Unconfirmed } = require('../errors');
-const { FURTHER_CONNECTIONS, PING_AFTER, PING_DEADLINE, callDeadline, growthPauseAfterBreak } =
+const { PING_AFTER, PING_DEADLINE, QUEUE_NOTICE, callDeadline, growthPauseAfterBreak } =
   require('../timing');
 const { Connection } = require('./connection');
 const { Further } = require('./further');
@@ -18,6 +18,8 @@ class Pool {
   sqliteWriters = new Queue();
   /** When `open` first succeeded. */
   startedAt = Infinity;
+  /** It is called for a call that has waited long behind others. @type {(() => void) | null} */
+  onLongWait = null;
   #renewals;
   /** @type {Promise<void> | undefined} */
   #opening;
@@ -60,8 +62,6 @@ class Pool {
     const { calls } = this, renewals = this.#renewals;
     if (!calls.db || !proven) await calls.queue.run(() => calls.prepare());
     if (calls.sqlite || this.#sharing || renewals.db) return;
-    // The application's pool may need its clients for others.
-    if (!alone && calls.db && !calls.db.release) this.further.mostForCalls ||= FURTHER_CONNECTIONS;
     // Single owners that each took one client of a full pool would wait for each other.
     const pooled = alone && Boolean(calls.db?.release);
     await renewals.queue.run(() => renewals.prepare(pooled ? { deadline: 1000 } : {}))
@@ -93,7 +93,7 @@ class Pool {
 
   /** Lends a connection for a short call. @type {Use} */
   use(send, { series, kept } = {}) {
-    if (!this.further.mostForCalls || this.calls.sqlite) return this.#useKept(send);
+    if (!this.further.limited || this.calls.sqlite) return this.#useKept(send);
     const queue = series && this.#series.get(series) || new Queue();
     if (series) this.#series.set(series, queue);
     // In an outage, one attempt to connect is enough.
@@ -101,7 +101,20 @@ class Pool {
   }
 
   /** @type {Use} */
-  #useKept(send) { return this.calls.queue.run(() => this.#sendOnKept(send)); }
+  #useKept(send) {
+    const timer = this.#watchWait();
+    return this.calls.queue.run(() => {
+      clearTimeout(timer);
+      return this.#sendOnKept(send);
+    });
+  }
+
+  /** Gives a timer, which the call must clear when it has a connection. A login is no queue. */
+  #watchWait() {
+    const { calls } = this;
+    if (!this.onLongWait || calls.queue.idle || calls.sqlite || !calls.prepared) return undefined;
+    return setTimeout(() => calls.prepared && this.onLongWait?.(), QUEUE_NOTICE);
+  }
 
   /** The caller has its queue's turn. @type {Use} */
   #sendOnKept(send) {
@@ -113,9 +126,11 @@ class Pool {
   async #useAny(send) {
     const { calls, further } = this;
     if (calls.queue.idle) return this.#useKept(send);
+    const timer = this.#watchWait();
     /** @type {Connection} */
     const connection = await new Promise((resolve) => {
       const admit = (given = calls) => {
+        clearTimeout(timer);
         calls.queue.withdraw(admit);
         further.withdraw(admit);
         resolve(given);

@@ -59,15 +59,6 @@ const OWNERS = 'FROM fence.fence_candidates WHERE namespace = ? AND position = 0
 /** @type {(text: unknown) => boolean} */
 const isTrue = (text) => text === 'true' || `${text}` === '1';
 
-/**
- * A read-only transaction gets no row. Only the server knows which those are. Fence is called
- * first, because the SQL edition has a shorter way for a transaction that has no ID yet.
- * @type {(name: string, count: number) => Sql}
- */
-const ifWritable = (name, count) => each(`SELECT fence.${call(name, count)}::text, ${XID},`
-  + ' pg_catalog.pg_backend_pid()::text'
-  + " WHERE pg_catalog.current_setting('transaction_read_only') = 'off'", '', WRITER);
-
 const SQL = {
   // The first column says whether Fence is too old. Every release has fence_version, and those from
   // 0.4.0 on have fence_once. A SQLite file may be older than the library.
@@ -97,6 +88,10 @@ const SQL = {
   // Gives a row if the log has reached an idx, and has been trimmed through it.
   trimmed: read(`SELECT key FROM fence.oplog_status ${OF_KEY} AND last_idx >= ?`
     + ' AND coalesce(first_idx > ?, true)'),
+  // Servers before 0.11.0 lack the function. Calling it there would abort a transaction.
+  reportsTrims: read(`SELECT ${has('oplog_trimmed')}::text`,
+    "SELECT count(*) > 0 FROM pragma_function_list WHERE name = 'oplog_trimmed'"),
+  trimmedThrough: read('SELECT CAST(fence.oplog_trimmed(?, ?) AS text)'),
   // The server measures a large payload without fetching it. Beyond the page it is null.
   read: read('SELECT idx::text, epoch::text, CASE WHEN pg_catalog.sum(pg_catalog.length(payload))'
     + ` OVER (ROWS UNBOUNDED PRECEDING) - pg_catalog.length(payload) < ${PAGE_BYTES}`
@@ -119,15 +114,18 @@ const SQL = {
   requireXid: read("SELECT CASE WHEN pg_catalog.pg_current_xact_id()::text = ? THEN '0'"
     + " ELSE 'the transaction of fencedb has ended early' END::integer"),
   status: read('SELECT pg_catalog.pg_xact_status(?::xid8)'),
-  assertIfWritable: ifWritable('fence_assert', 4),
-  stepIfWritable: ifWritable('fence_step', 5),
+  // Fails with 25P02 in an aborted transaction. Unlike a SELECT, it takes no snapshot.
+  requireSound: each('SHOW transaction_read_only'),
+  // A read-only transaction gets no row. Only the server knows which those are. Fence is called
+  // first, because the SQL edition has a shorter way for a transaction that has no ID yet.
+  assertIfWritable: each(`SELECT fence.${call('fence_assert', 4)}::text, ${XID},`
+    + ' pg_catalog.pg_backend_pid()::text'
+    + " WHERE pg_catalog.current_setting('transaction_read_only') = 'off'", '', WRITER),
   // Whether a backend's transaction has written, apart from its assertions. Each of those takes a
   // transaction ID, so only the locks tell. A table that it has created or dropped may have no row.
-  // The process ID 0 stands for the backend that runs the query.
   hasWritten: read('SELECT EXISTS (SELECT FROM pg_catalog.pg_locks AS l'
     + ' LEFT JOIN pg_catalog.pg_class AS c ON c.oid = l.relation'
-    + ' WHERE l.pid = coalesce(nullif(?, 0), pg_catalog.pg_backend_pid())'
-    + " AND l.locktype IN ('relation', 'object')"
+    + " WHERE l.pid = ? AND l.locktype IN ('relation', 'object')"
     + " AND l.mode NOT IN ('AccessShareLock', 'RowShareLock', 'SIReadLock')"
     + " AND (c.relkind IN ('i', 'S', 't') OR c.relname = 'assertion'"
     + " AND c.relnamespace = pg_catalog.to_regnamespace('fence_internal')) IS NOT TRUE)::text"),
@@ -142,6 +140,7 @@ const SQL = {
   begin: each('BEGIN', 'BEGIN IMMEDIATE'),
   beginReadCommitted: each('BEGIN ISOLATION LEVEL READ COMMITTED', 'BEGIN IMMEDIATE'),
   savepoint: each('SAVEPOINT fence_owner'),
+  lend: each("SELECT fence_config('lent', 1)"),
   releaseSavepoint: each('RELEASE fence_owner'),
   commit: each('COMMIT'),
   rollback: each('ROLLBACK'),
@@ -165,7 +164,7 @@ const TRIES = new Map([SQL.campaign, SQL.once].map((poll) => [poll, { ...poll,
 function portable({ session, me }, name, ...rest) {
   const more = ', ?'.repeat(rest.length), call = `fence.${name}(?, ?, ?::text::bigint, ?${more})`;
   const sql = session.sqlite ? `SELECT ${name}(?, ?, CAST(? AS INTEGER), ?${more})`
-    : /assert|step/.test(name) ? `SELECT ${call}::text, ${XID}`
+    : name === 'fence_assert' ? `SELECT ${call}::text, ${XID}`
       : `SELECT answer::text FROM ${call} answer`;
   return [sql, [...me.map(String), ...rest]];
 }

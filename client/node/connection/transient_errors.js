@@ -36,8 +36,12 @@ const isTransient = (error) => error instanceof ConnectionLost ? !origins.get(er
 /** Even a refused login may be repaired within a lease. @type {(error: unknown) => boolean} */
 const mayBeTransient = (error) => error instanceof ConnectionLost || isTransient(error);
 
+/** A proxy gives XX000 to an outage, and to a wrong password. @type {(error: any) => boolean} */
+const isWrongPassword = (error) => /authentication failed/.test(error.message);
+
 /** Whether the table calls a failure to connect final. @type {(error: any) => boolean} */
-const isRefusedLogin = (error) => error?.severity ? error.code !== 'XX000' && !isTransient(error)
+const isRefusedLogin = (error) => error?.severity
+  ? error.code === 'XX000' ? isWrongPassword(error) : !isTransient(error)
   : WRONG_CERTIFICATE.test(error?.code) || DRIVER_REFUSES.test(error?.message);
 
 /** This ends even a call whose campaign has been answered. @type {(error: any) => boolean} */
@@ -70,6 +74,7 @@ function isOutage(thrown) {
   const error = driverError(thrown);
   return error instanceof UnknownOutcome || isTransient(error)
     || isFatal(error) && !/^(08|22|28|3D|42|55)/.test(error.code)  // refused logins and settings
+      && !isWrongPassword(error)
     || /^(Connection terminated unexpectedly|Client has encountered)/.test(error?.message);
 }
 

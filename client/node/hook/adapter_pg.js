@@ -36,13 +36,14 @@ class HookedClient {
       return outside(() => connect(...callbacks));
     });
     const end = replaceMethod(client, 'end', (/** @type {unknown} */ given) => {
-      const callback = bound(given), { queue } = this.#connection;
+      const callback = bound(given), connection = this.#connection, { queue } = connection;
       const close = () => {
-        this.#connection.giveUp();
+        // Until the client has ended, a block would take its transaction for one that is left open.
+        if (!connection.isBroken) client.once('end', Block.track(connection.blocks));
         return end(callback);
       };
       if (!client.pipeline || queue.idle) return close();
-      const ended = queue.run(() => this.#connection.settle()).then(close);
+      const ended = queue.run(() => connection.settle()).then(close);
       return callback ? undefined : ended;
     });
     client[WRAPPED] = true;
@@ -97,7 +98,7 @@ class HookedClient {
     if (connection.hear(event)) {
       const blocks = [...connection.transactions.values()].flatMap((one) => one.blocks);
       const explained = this.#enqueue(() => afterBreak(connection)), { lentTo } = connection;
-      explained.then(Block.track([...blocks, ...connection.begunIn]));
+      explained.then(Block.track(connection.blocks));
       if (event === 'error' && lentTo) {
         explained.then(() => process.nextTick(() => this.#tellBorrower(lentTo, blocks, words[0])));
       }
@@ -150,10 +151,9 @@ class HookedClient {
     const rollback = new HookedCall(connection, queryFor(connection, ['ROLLBACK', ignore]),
       { blocks: [], unfenced: true });
     this.#enqueue(async () => {
-      connection.giveUp();
       if (connection.hasOwnedTransaction) await rollback.run();
       connection.leaveBlocks();  // the pool may be closing the client instead
-    }).then(Block.track(connection.begunIn));
+    }).then(Block.track(connection.blocks));
   }
 }
 
@@ -201,7 +201,7 @@ function hookPool(pool, { requireOwner }) {
     const lend = bound((/** @type {unknown} */ error, /** @type {any} */ client) => {
       done();
       if (error) {
-        for (const { ownership } of blocks) ownership.steps?.fail('hooked', error);
+        for (const { ownership } of blocks) ownership.verdict?.noteFailure(error);
         return borrower(error, undefined, ignore);
       }
       const hooked = adopt(client);

@@ -5,7 +5,7 @@ const { EventEmitter } = require('node:events');
 const { setImmediate } = require('node:timers');
 const { enclosing, storage } = require('../current');
 const { SetupError } = require('../errors');
-const { Block, currentBlocks } = require('./current_block');
+const { Block, currentBlocks, keepJobsDue } = require('./current_block');
 
 const USAGE = 'new PrismaClient({ adapter: new PrismaPg(followOwner(new pg.Pool())) })'
   + '.$extends(prismaExtension)';
@@ -73,6 +73,9 @@ function extend(client, probed) {
         try {
           if (isOwned) await (probed.passed ??= probe(extended));
           if (isOwned || storage.getStore() || openTurns > 0) await nextTurn();
+        } catch (/** @type {any} */ error) {
+          keepJobsDue(blocks, error.message);
+          throw error;
         } finally {
           done();
         }

@@ -4,9 +4,9 @@
 const { setImmediate: nextTurn } = require('node:timers/promises');
 const { SQL } = require('../connection/statements');
 const { isBreak } = require('../connection/transient_errors');
-const { FenceError, Refused, inDoubt, refusalIn } = require('../errors');
+const { FenceError, Refused, SetupError, inDoubt, refusalIn } = require('../errors');
 const { classify } = require('../transaction/control');
-const { refusalFor } = require('./current_block');
+const { keepJobsDue, refusalFor } = require('./current_block');
 const { canPipeline, sendPipelined } = require('./pipeline');
 const { HookedTransaction } = require('./transaction_state');
 /** @import { PlainQuery } from './adapter_pg_query' */
@@ -31,7 +31,7 @@ const rolledBack = () => ({ command: 'ROLLBACK', rowCount: null, rows: [], field
  */
 /**
  * A statement that has succeeded. It has an error if it has committed, but a type parser threw.
- * @typedef {{changedRows: boolean, result?: unknown, error?: unknown}} Sent
+ * @typedef {{result?: unknown, error?: unknown}} Sent
  */
 
 class HookedCall {
@@ -73,10 +73,7 @@ class HookedCall {
     if (!connection.hasStatus) await connection.askStatus();
     if (query.isOver && this.#kind !== 'rollback') return;
     // A client that has failed to connect would accept the statement, and never answer.
-    if (!connection.hasStatus) {
-      for (const { ownership } of blocks) ownership.steps?.fail('hooked');
-      return query.answer(new Error('Connection terminated'));
-    }
+    if (!connection.hasStatus) return query.answer(new Error('Connection terminated'));
     const begunIn = unfenced && blocks.length === 0 ? [] : connection.begunIn;
     const all = [...new Set([...begunIn, ...blocks])];
     this.#blocks = all.filter((block) => !all.some((other) => other.replaces(block)));
@@ -85,7 +82,7 @@ class HookedCall {
     let error, result;
     try {
       const sent = await (this.#canPipeline ? this.#sendPipelined() : this.#sendInTurn(isOwned));
-      await this.#after(sent.changedRows);
+      await this.#after();
       ({ error, result } = sent);
     } catch (thrown) {
       error = await this.#afterError(thrown);
@@ -95,11 +92,8 @@ class HookedCall {
     }
     unwatch();
     connection.afterCall(isOwned, wasIdle && !this.#isAutocommit ? this.#blocks : null);
-    for (const one of connection.status === 'I' ? this.#transactions : this.#ending) {
-      // A statement such as PREPARE TRANSACTION ends a transaction without a commit.
-      if (!this.#ending.includes(one)) await one.beforeRollback();
-      await one.end();
-    }
+    const ended = connection.status === 'I' ? this.#transactions : this.#ending;
+    for (const one of ended) await one.end();
     query.answer(error, result);
   }
 
@@ -108,7 +102,7 @@ class HookedCall {
     const query = this.#query;
     await this.#before(isOwned);
     this.onSend();
-    if (query.isOver && this.#kind !== 'rollback') return { changedRows: false };
+    if (query.isOver && this.#kind !== 'rollback') return {};
     return this.#send(() => query.send((thrown) => {
       this.#hasStreamFailed = Boolean(thrown?.severity);
       return this.#explainAtOnce(thrown);
@@ -118,22 +112,24 @@ class HookedCall {
   /**
    * A wrapper of `query`, such as a tracer, can send a statement of its own just before a COMMIT.
    * If that statement fails, the server answers the COMMIT with ROLLBACK, which pg calls a success.
-   * @param {() => Promise<unknown>} send
+   * The tag is read from the connection, because the result of a pg.Query does not pass the hook.
+   * @param {() => Promise<unknown>} send @returns {Promise<Sent>}
    */
   async #send(send) {
-    const sent = await this.#connection.readingTags(send);
-    if (this.#sendsCommit && sent.hasRolledBack) throw new FenceError(IGNORED);
-    return sent;
+    if (!this.#sendsCommit) return { result: await send() };
+    const { connection } = this.#connection.client;
+    let tag = '';
+    const hear = (/** @type {{text: string}} */ { text }) => { tag = text; };
+    connection.on('commandComplete', hear);
+    const result = await send().finally(() => connection.off('commandComplete', hear));
+    if (tag === 'ROLLBACK') throw new FenceError(IGNORED);
+    return { result };
   }
 
   get #canPipeline() {
-    const owners = this.#unasserted, isIdle = this.#connection.status === 'I';
-    // A COMMIT that is sent in advance can make up for no failure, and can take no mark.
-    /** @param {Block['ownership']} _ */
-    const mayCommit = ({ steps }) => !steps || !steps.mayKeepDue(steps.soFar())
-      && this.#blocks.some((block) => block.runsJob && block.ownership.steps === steps);
+    const owners = this.#unasserted;
     return owners.length > 0 && canPipeline(this.#connection, this.#query)
-      && owners.every((one) => !one.lease.session.sqlite && (!isIdle || mayCommit(one)));
+      && owners.every((one) => !one.lease.session.sqlite);
   }
 
   /** Sends the assertions, and in autocommit BEGIN and COMMIT, with it. @returns {Promise<Sent>} */
@@ -150,15 +146,10 @@ class HookedCall {
     const taken = [];
     const assertions = parts.map((one) => one.assertion()).map(({ sql, values, take }) =>
       ({ sql, values, take: (/** @type {string[] | undefined} */ row) => taken.push(take(row)) }));
-    const { text } = this.#query;
-    const questions = parts.filter((one) => isAutocommit && one.needsLocksOf(text))
-      .map((one) => ({ sql: SQL.hasWritten, values: [0], take: one.noteLocks.bind(one) }));
-    const { result: { error, result, hasCommitted }, changedRows } = await connection.readingTags(
-      () => sendPipelined(connection, this.#query, {
-        before: isAutocommit ? [{ sql: SQL.begin }, ...assertions] : assertions,
-        after: questions,
-        commit: isAutocommit ? { sql: SQL.commit } : undefined,
-        onCommit: () => { this.#sendsCommit = true; } }));
+    const { error, result, hasCommitted } = await sendPipelined(connection, this.#query, {
+      before: isAutocommit ? [{ sql: SQL.begin }, ...assertions] : assertions,
+      commit: isAutocommit ? { sql: SQL.commit } : undefined,
+      onCommit: () => { this.#sendsCommit = true; } });
     await Promise.all(taken);
     const unanswered = parts.slice(taken.length);
     if (unanswered.length > 0) {
@@ -166,13 +157,8 @@ class HookedCall {
       for (const one of unanswered) await one.end();
       throw explained;
     }
-    for (const one of this.#transactions) one.beforeStatement(text);
     if (error && !hasCommitted) throw error;
-    for (const one of this.#ending = hasCommitted ? this.#transactions : []) {
-      one.afterSuccess(changedRows);
-      await one.beforeCommit();  // #canPipeline has made sure that this sends nothing
-    }
-    return { error, result, changedRows };
+    return { error, result };
   }
 
   /**
@@ -213,10 +199,10 @@ class HookedCall {
       for (const one of this.#transactions) if (one.isReadOnly) await one.end();
     }
     if (kind === 'commit') await this.#beforeCommit();
-    else if (kind === 'rollback') await this.#beforeRollback(this.#transactions);
+    else if (kind === 'rollback') this.#beforeRollback(this.#transactions);
     else if (kind === 'rollback_to') {
       const undone = this.#transactions.filter((one) => !one.returnTo(this.#savepoint));
-      await this.#beforeRollback(undone);
+      this.#beforeRollback(undone);
     } else if (kind !== 'begin' && kind !== 'setting' && kind !== 'release') {
       await this.#beforeStatement();
     }
@@ -234,8 +220,6 @@ class HookedCall {
     this.#isAutocommit = isIdle;
     await this.#assertOwners();
     this.#require(this.#blocks);  // nothing would cancel the statement of a key lost meanwhile
-    if (kind !== 'statement') return;
-    for (const one of this.#transactions) one.beforeStatement(this.#query.text);
   }
 
   async #assertOwners() {
@@ -262,23 +246,20 @@ class HookedCall {
   }
 
   /** @param {HookedTransaction[]} ending */
-  async #beforeRollback(ending) {
-    for (const one of this.#ending = ending) await one.beforeRollback();
-  }
+  #beforeRollback(ending) { for (const one of this.#ending = ending) one.beforeRollback(); }
 
-  /** @param {boolean} changedRows */
-  async #after(changedRows) {
+  async #after() {
     const connection = this.#connection;
     if (this.#query.isOver && !this.#query.streams && this.#kind !== 'rollback') {
       throw new FenceError('the caller has been told of a timeout');
     }
-    for (const one of this.#transactions) one.afterSuccess(changedRows);
     if (this.#isAutocommit && !this.#sendsCommit) {
       await this.#beforeCommit();
       if (connection.status !== 'I') await this.#send(() => connection.send(SQL.commit));
     }
     if (this.#sendsCommit) for (const one of this.#ending) one.afterCommit();
     for (const one of this.#transactions) {
+      if (this.#kind === 'statement') one.afterStatement();
       if (this.#kind === 'savepoint') one.afterSavepoint(this.#savepoint);
       if (this.#kind === 'release') one.afterRelease(this.#savepoint);
     }
@@ -298,12 +279,13 @@ class HookedCall {
       }
     }
     await connection.settle();
-    if (kind !== 'rollback' && kind !== 'rollback_to') {
-      for (const { steps } of this.#unasserted) steps?.fail('hooked', error);
-    }
-    for (const one of this.#transactions) one.afterError(error, this.#query.text);
+    const owners = [...this.#blocks, ...this.#transactions];
+    const isHooksOwn = kind === 'mixed' || error instanceof SetupError;
+    const remedy = isHooksOwn ? error.message : this.#hintFor(error);
+    if (remedy) keepJobsDue(owners, remedy);
+    for (const { ownership } of owners) ownership.verdict?.noteFailure(error);
     if (this.#isAutocommit || kind === 'commit') {
-      await this.#beforeRollback(this.#transactions);
+      this.#beforeRollback(this.#transactions);
       if (connection.status !== 'I') {
         await connection.send(SQL.rollback).catch(() => connection.cut());
       }
@@ -317,13 +299,17 @@ class HookedCall {
     return Object.assign(new Refused(explained.message, { cause: explained }), explained);
   }
 
+  /** Gives the remedy if the hook's own transaction has caused the error. @param {any} error */
+  #hintFor(error) {
+    if (!this.#isAutocommit) return undefined;
+    if (/^(25001|2D000)$/.test(error?.code)) return NEEDS_UNFENCED;
+    return this.#query.streams && error?.code === '25006' ? NEEDS_TRANSACTION : undefined;
+  }
+
   /** Explains an error without asking the database. @param {any} error */
   #explainAtOnce(error) {
-    const owners = [...this.#blocks, ...this.#transactions];
-    if (this.#isAutocommit && /^(25001|2D000)$/.test(error?.code)) error.hint ??= NEEDS_UNFENCED;
-    if (this.#isAutocommit && this.#query.streams && error?.code === '25006') {
-      error.hint ??= NEEDS_TRANSACTION;
-    }
+    const owners = [...this.#blocks, ...this.#transactions], hint = this.#hintFor(error);
+    if (hint) error.hint ??= hint;
     if (owners.length === 0 || error instanceof FenceError) return error;
     const refusal = refusalIn(error)
       ?? (isBreak(error) && owners.find(({ lease }) => lease.state === 'lost')?.lease.loss);

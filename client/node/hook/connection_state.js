@@ -17,9 +17,6 @@ const { Queue } = require('../connection/queue');
  * @typedef {'sound' | 'overdue' | 'cut' | 'broken'} Health
  */
 
-/** Matches the command tag of a statement that has changed at least one row. */
-const CHANGED_ROWS = /^(INSERT \d+|UPDATE|DELETE|MERGE) [1-9]/;
-
 class HookedConnection {
   /** While it is busy, every call waits here, or one could slip into another's transaction. */
   queue = new Queue();
@@ -61,6 +58,11 @@ class HookedConnection {
   /** The blocks that were current at the BEGIN of its transaction. */
   get begunIn() { return this.#begunIn; }
 
+  /** The blocks in which its transaction has begun, or has asserted a key. */
+  get blocks() {
+    return [...this.#begunIn, ...this.transactions.values().flatMap(({ blocks }) => blocks)];
+  }
+
   get hasOwnedTransaction() {
     return this.transactions.size > 0 || this.#begunIn.length > 0 || this.#abortedUnderOwner;
   }
@@ -69,9 +71,6 @@ class HookedConnection {
   lend(blocks) { this.#lentTo = blocks; }
 
   takeBack() { this.#lentTo = null; }
-
-  /** The application releases or closes the client, which ends any transaction that is open. */
-  giveUp() { if (!this.isBroken) for (const one of this.transactions.values()) one.giveUp(); }
 
   /**
    * Notes what a call has done to the transaction.
@@ -116,24 +115,6 @@ class HookedConnection {
     if (this.isBroken) return;
     await new Promise((resolve) => { this.query('', resolve); });
     await this.settle();
-  }
-
-  /**
-   * Calls `send`, and also tells whether its statements have changed rows, and whether the last one
-   * has rolled back. The command tags are read from the connection, because the result of a cursor
-   * or a pg.Query does not pass the hook.
-   * @template T @param {() => Promise<T>} send
-   */
-  async readingTags(send) {
-    const { connection } = this.client;
-    let changedRows = false, hasRolledBack = false;
-    const hear = (/** @type {any} */ { text }) => {
-      changedRows ||= CHANGED_ROWS.test(text);
-      hasRolledBack = text === 'ROLLBACK';
-    };
-    connection.on('commandComplete', hear);
-    const result = await send().finally(() => connection.off('commandComplete', hear));
-    return { result, changedRows, hasRolledBack };
   }
 
   /**

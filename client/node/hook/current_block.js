@@ -5,6 +5,7 @@ const { now, pause } = require('../clock');
 const { enclosing, hooks } = require('../current');
 const { Refused, escape } = require('../errors');
 const { inside } = require('../lease/scope');
+const { WHY_NOT } = require('../transaction/job_verdict');
 /** @import { FenceError } from '../errors' */
 /** @import { Ownership } from '../transaction/ownership' */
 
@@ -31,9 +32,6 @@ class Block {
   }
 
   get hasEnded() { return this.#hasEnded; }
-
-  /** Whether the work of a job runs in this block, so that its verdict follows the block's end. */
-  get runsJob() { return Boolean(this.ownership.steps) && this.ownership.firstBlock === this; }
 
   /** The first refusal by a hooked client. The block throws it even if its work has caught it. */
   get refusal() { return this.#refusal; }
@@ -87,7 +85,6 @@ class Block {
   /** @type {<T>(work: (owner: any) => T) => Promise<Awaited<T>>} */
   async run(work) {
     let result;
-    this.ownership.firstBlock ??= this;
     try {
       result = await inside(this, work, this.owner);
     } catch (error) {
@@ -123,12 +120,13 @@ class Block {
     if (isQuiet && this.begun.size === 0) return;
     this.#warnOnce(`ended the block of ${lease}, which has not awaited a statement or transaction`
       + ' that is still open');
-    // The work has seen the error of an aborted transaction, which makes that an ordinary failure.
     if (!isQuiet || [...this.begun].some(({ status }) => status !== 'E')) {
-      ownership.steps?.fail('left-open');
+      ownership.verdict?.keepDue(WHY_NOT.leftOpen);
     }
     for (const one of ownership.hooked) {
-      if (one.belongsTo(this)) await one.abandon(this.objection());
+      if (!one.belongsTo(this)) continue;
+      if (one.isAborted) ownership.verdict?.keepDue(WHY_NOT.aborted);
+      await one.abandon(this.objection());
     }
   }
 
@@ -146,6 +144,16 @@ class Block {
   }
 }
 
+/**
+ * Keeps those owners' jobs due, because the hook has failed a statement that would run without it.
+ * @param {{ownership: Ownership}[]} owners @param {string} remedy
+ */
+function keepJobsDue(owners, remedy) {
+  for (const { ownership } of owners) {
+    ownership.verdict?.keepDue(`its work has caught an error that the hook has caused: ${remedy}`);
+  }
+}
+
 /** Gives the blocks inside the innermost `unfenced`, and whether the caller is in an `unfenced`. */
 function currentBlocks() {
   /** @type {Block[]} */
@@ -157,4 +165,4 @@ function currentBlocks() {
   return { blocks, unfenced };
 }
 
-module.exports = { Block, currentBlocks, refusalFor };
+module.exports = { Block, currentBlocks, keepJobsDue, refusalFor };

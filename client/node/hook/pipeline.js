@@ -13,8 +13,7 @@ const { isOrdinary } = require('../transaction/control');
  * @property {(row?: string[]) => void} [take] is called as soon as it has succeeded
  *
  * @typedef {object} Plan
- * @property {OwnStatement[]} before @property {OwnStatement[]} after
- * @property {OwnStatement} [commit] follows `after`, which is empty without it
+ * @property {OwnStatement[]} before @property {OwnStatement} [commit]
  * @property {() => void} onCommit is called when the server may have begun to run `commit`
  *
  * @typedef {object} Outcome
@@ -92,14 +91,14 @@ const pipelinedQueryOf = (Query) => class extends Query {
 
   get #isAtStatement() { return this.#completed === this.#plan.before.length; }
 
-  get #countBeforeCommit() { return this.#plan.before.length + 1 + this.#plan.after.length; }
+  get #countBeforeCommit() { return this.#plan.before.length + 1; }
 
   /** @param {unknown} error @param {unknown} [result] */
   #end(error, result) { this.#resolve({ error, result, hasCommitted: this.#hasCommitted }); }
 
   /** @param {any} connection */
   submit(connection) {
-    const { before, after, commit } = this.#plan;
+    const { before, commit } = this.#plan;
     // The simple protocol, which pg would have chosen, ignores these options.
     if (!this.requiresPreparation()) {
       Object.assign(this, { binary: false, types: undefined, portal: '' });
@@ -110,7 +109,6 @@ const pipelinedQueryOf = (Query) => class extends Query {
     connection.flush();  // the hook needs the transaction's ID while the statement runs
     this.#writeStatement(connection);
     if (commit && !this.#notWritten) {
-      for (const statement of after) write(connection, statement);
       connection.flush();  // or a loss could not tell the statement from a COMMIT that waits
       write(connection, commit);
       this.#hasSentCommit = true;
@@ -139,9 +137,9 @@ const pipelinedQueryOf = (Query) => class extends Query {
 
   /** @param {unknown} message @param {unknown} connection */
   handleCommandComplete(message, connection) {
-    const { before, after, onCommit } = this.#plan;
+    const { before, onCommit } = this.#plan;
     if (this.#isAtStatement) super.handleCommandComplete(message, connection);
-    [...before, undefined, ...after][this.#completed++]?.take?.(this.#row);
+    before[this.#completed++]?.take?.(this.#row);
     this.#row = undefined;
     if (this.#hasSentCommit && this.#completed === this.#countBeforeCommit) onCommit();
   }

@@ -2,21 +2,12 @@
 // One current owner's part in one transaction of a hooked client.
 const { SQL, asQuery, isTrue } = require('../connection/statements');
 const { Refused, SetupError, refusalIn } = require('../errors');
-const { isWrite, mayHideWrite } = require('../transaction/control');
-const { WHY_NOT, logDone, logNotDone, mark, notDone, verdictOf } =
-  require('../transaction/job_verdict');
+const { WHY_NOT } = require('../transaction/job_verdict');
 const { refusalFor } = require('./current_block');
 /** @import { Sql } from '../connection/statements' */
-/** @import { Earlier } from '../transaction/job_steps' */
-/** @import { Verdict } from '../transaction/job_verdict' */
 /** @import { Ownership } from '../transaction/ownership' */
 /** @import { HookedConnection } from './connection_state' */
 /** @import { Block } from './current_block' */
-
-/** A job finds out by these, of a unique or an exclusion constraint, that its row exists. */
-const DUPLICATES = ['23505', '23P01'];
-/** Only a write violates a constraint, or fails because its transaction is read-only. */
-const OF_WRITES = /^(23|25006)/;
 
 /**
  * docs/internals/hooks.md draws these states. Only the methods of HookedTransaction change them.
@@ -33,30 +24,15 @@ const OF_WRITES = /^(23|25006)/;
 class HookedTransaction {
   #state = /** @type {State} */ ('unasserted');
   #connection; #isAutocommit;
-  #pid = ''; #xid = ''; #step = '';
-  /** It is known to have written, and no savepoint has undone that. */
-  #changedRows = false;
-  /** Only its locks can tell what one of its statements has done. */
-  #mayHideWrite = false;
-  /** The savepoints since the assertion. @type {{name?: string, changedRows: boolean}[]} */
+  #pid = ''; #xid = '';
+  /** The names of the savepoints since the assertion. @type {(string | undefined)[]} */
   #savepoints = [];
-  #statements = 0;
-  /** The first error since the last successful statement. @type {any} */
-  #error;
-  /** The application has released or closed the client without ending the transaction. */
-  #isGivenUp = false;
+  /** A statement has succeeded since the assertion, so an error has something to undo. */
+  #hasSucceeded = false;
   /** Why the transaction must not commit. @type {Refused | null | undefined} */
   #refusal;
-  /**
-   * What a write here makes up for: the job's record at the assertion, but for open steps, and the
-   * failure of one of its own statements.
-   * @type {Earlier}
-   */
-  #earlier = { steps: [], failures: [] };
-  /** Whether it is known to have written, so that its commit makes up for failures. */
-  #makesUp = false;
-  /** It is set while the commit is to mark the job. @type {Verdict | undefined} */
-  #verdict;
+  /** Its commit is to mark the job. */
+  #carriesMark = false;
 
   /**
    * @param {HookedConnection} connection @param {Ownership} ownership
@@ -75,38 +51,23 @@ class HookedTransaction {
 
   get xid() { return this.#xid; }
   get isReadOnly() { return this.#state === 'read-only'; }
-  get #isEnding() { return this.#state === 'committing' || this.#state === 'rolling-back'; }
+  get isAborted() { return this.#hasSucceeded && this.#connection.status === 'E'; }
 
   /** A read-only or abandoned transaction keeps its state until it ends. @param {State} state */
   #enter(state) {
     if (this.#state !== 'read-only' && this.#state !== 'abandoned') this.#state = state;
   }
 
-  /** The job's record, while a transaction can still change the verdict. */
-  get #runningJob() {
-    const { steps } = this.ownership;
-    return steps?.needsFinish || this.lease.ended ? undefined : steps;
-  }
-
-  /** The same, if this transaction is one of the job's steps. */
-  get #steps() { return this.#step && this.#state !== 'abandoned' ? this.#runningJob : undefined; }
-
   /** Gives the statement that asserts the key, and the function that must get its row or none. */
   assertion() {
-    const { me } = this.lease, { steps } = this.ownership, earlier = steps?.soFar();
     /** @param {string[]} [row] */
     const take = (row) => {
       this.lease.stallWatch.note();
       this.#enter(row ? 'asserted' : 'read-only');
       if (!row) return this.ownership.detach(this);
       [, this.#xid, this.#pid] = row;
-      if (!earlier) return;
-      const [step, ...open] = row[0].split(' ');
-      this.#step = step;
-      this.#earlier = { ...earlier, steps: earlier.steps.filter((one) => !open.includes(one)) };
     };
-    return steps ? { sql: SQL.stepIfWritable, values: [...me, steps.unconfirmed.join(' ')], take }
-      : { sql: SQL.assertIfWritable, values: me, take };
+    return { sql: SQL.assertIfWritable, values: this.lease.me, take };
   }
 
   /** Asserts the key. @param {Sql} [begin] is sent first, in the same round trip */
@@ -148,153 +109,78 @@ class HookedTransaction {
   /** @param {Refused} refusal of a statement, which the commit is to get too */
   noteRefusal(refusal) { this.#refusal ??= refusal; }
 
-  /** Whether the job must ask for the locks of that statement. @param {unknown} text */
-  needsLocksOf(text) {
-    return Boolean(this.#runningJob?.lacksWrite) && !this.#changedRows && mayHideWrite(text);
-  }
-
-  /** Takes a pipeline's answer to that question. @param {string[]} [row] */
-  noteLocks(row) { this.#changedRows ||= isTrue(row?.[0]); }
-
-  /** @param {unknown} text */
-  beforeStatement(text) {
-    this.#statements += 1;
-    this.#mayHideWrite ||= this.needsLocksOf(text);
-  }
-
-  /** @param {boolean} changedRows by the command tags of the statement that has succeeded */
-  afterSuccess(changedRows) {
-    this.#changedRows ||= changedRows;
-    this.#error = undefined;
-  }
-
-  /**
-   * A failed write is recorded at once, because a savepoint may let its transaction go on.
-   * @param {any} error of a statement or of the commit @param {unknown} text of that statement
-   */
-  afterError(error, text) {
-    const code = `${error?.code}`, steps = this.#runningJob;
-    this.#error ??= error;
-    if (!steps || DUPLICATES.includes(code) || !(OF_WRITES.test(code) || isWrite(text))) return;
-    const others = this.#earlier.failures.filter(({ cause }) => cause !== 'hooked');
-    this.#earlier = { ...this.#earlier, failures: [...others, steps.fail('hooked', this.#error)] };
-  }
+  afterStatement() { this.#hasSucceeded = true; }
 
   /** @param {string} [name] */
-  afterSavepoint(name) { this.#savepoints.push({ name, changedRows: this.#changedRows }); }
+  afterSavepoint(name) { this.#savepoints.push(name); }
 
   /** @param {string} [name] */
-  afterRelease(name) { if (this.#dropSavepointsAfter(name)) this.#savepoints.pop(); }
+  afterRelease(name) { if (this.returnTo(name)) this.#savepoints.pop(); }
 
   /** Returns false if a rollback to that savepoint undoes the assertion. @param {string} [name] */
   returnTo(name) {
-    const savepoint = this.#dropSavepointsAfter(name);
-    if (savepoint) this.#changedRows = savepoint.changedRows;
-    return Boolean(savepoint);
+    this.#savepoints.length = this.#savepoints.lastIndexOf(name) + 1;
+    return this.#savepoints.length > 0;
   }
 
-  /** Gives the savepoint itself, unless it is older than the assertion. @param {string} [name] */
-  #dropSavepointsAfter(name) {
-    const savepoints = this.#savepoints;
-    while (savepoints.length > 0 && savepoints.at(-1)?.name !== name) savepoints.pop();
-    return savepoints.at(-1);
-  }
-
-  giveUp() { this.#isGivenUp = true; }
-
-  /** @typedef {(sql: Sql, values: unknown[]) => Promise<{rows: any[][]}>} Ask */
-
-  /** Whether it has tried to write. Its locks tell if no command tag has. @param {Ask} ask */
-  async #hasWritten(ask = this.#connection.send) {
-    if (this.#statements === 1 && DUPLICATES.includes(this.#error?.code)) return false;
-    // An aborted transaction has lost the locks that would tell.
-    if (this.#changedRows || this.#connection.status !== 'T') return true;
-    const holdsWriteLock = isTrue((await ask(SQL.hasWritten, [this.#pid])).rows[0][0]);
-    this.#changedRows ||= holdsWriteLock && this.#mayHideWrite;
-    return holdsWriteLock;
-  }
-
-  #fail() {
-    // Work that has seen an error has not merely forgotten its COMMIT.
-    this.#steps?.fail(this.#isGivenUp && !this.#error ? 'given-up' : 'hooked', this.#error);
+  /** Why it cannot carry a job's mark, if it cannot. */
+  get obstacle() {
+    const { status } = this.#connection;
+    if (status === 'E') return WHY_NOT.aborted;
+    const awaitsCommit = this.#state === 'asserted' && status === 'T' && !this.#isAutocommit;
+    return awaitsCommit ? undefined : WHY_NOT.leftOpen;
   }
 
   /**
-   * Whether the job depends on this transaction, which is still open at the end of the work. An
-   * aborted one does not wait for its rollback to count as a failure.
-   * @param {Ask} ask
+   * Whether the job depends on this transaction, which is still open at the end of the work.
+   * @param {(sql: Sql, values: unknown[]) => Promise<{rows: any[][]}>} ask
    */
   async decidesJob(ask) {
-    if (this.#isEnding) return true;
-    if (this.#connection.status !== 'E') return await this.#hasWritten(ask) || this.#isEnding;
-    if (await this.#hasWritten(ask)) this.#fail();
-    return false;
+    const { status } = this.#connection;
+    if (this.#state === 'rolling-back' || this.#state === 'ended' || status === 'broken') {
+      return false;
+    }
+    if (status === 'E') return this.isAborted;
+    return Boolean(this.obstacle) || isTrue((await ask(SQL.hasWritten, [this.#pid])).rows[0][0]);
   }
 
-  /** Leaves the job's mark to the commit, or throws if the job cannot be done that way. */
-  takeMark() {
-    const { steps } = this.ownership;
-    const canCommit = !this.#isEnding && this.#connection.status === 'T';
-    if (!steps || !canCommit) throw notDone(WHY_NOT.leftOpen);
-    this.#steps?.noteCommit(this.#step, this.#earlier, true);
-    const verdict = verdictOf(steps, this.#changedRows);
-    // The application may have called `finish` in this transaction, which only its commit shows.
-    if (!verdict.mayMark && !steps.needsFinish) throw notDone(verdict.whyNot);
-    this.#verdict = verdict;
-  }
+  /** Leaves the job's mark to the commit. */
+  takeMark() { this.#carriesMark = true; }
 
   /** Warns if the commit, which will now not happen, was to mark the job. */
   #dropMark() {
-    const { steps } = this.ownership;
     const inDoubt = this.#state === 'committing' && this.#connection.isBroken;
-    if (steps && this.#verdict) logNotDone(steps, inDoubt);
-    this.#verdict = undefined;
+    if (this.#carriesMark) this.ownership.verdict?.logNotDone(inDoubt);
+    this.#carriesMark = false;
   }
 
   async beforeCommit() {
-    const { steps } = this.ownership;
+    const { verdict } = this.ownership;
     this.#enter('committing');
-    // After a pipeline's COMMIT, the locks can no longer be asked for.
-    const mustAsk = this.#mayHideWrite && this.#steps?.lacksWrite && this.#connection.status === 'T'
-      || !this.#verdict && this.#steps?.mayKeepDue(this.#earlier);
-    const hasWritten = mustAsk ? await this.#hasWritten() : this.#changedRows;
-    if (steps && this.#verdict) {
-      // Since the end of the work, a rollback to a savepoint may have undone the write.
-      const verdict = this.#verdict = verdictOf(steps, this.#changedRows);
-      if (await mark(steps, verdict, asQuery(this.#connection.send))) return;
-      throw notDone(verdict.whyNot);
-    }
-    this.#makesUp = hasWritten;
+    if (!verdict || !this.#carriesMark) return;
+    if (!await verdict.mark(asQuery(this.#connection.send))) throw verdict.notDone();
   }
 
   afterCommit() {
-    const { steps } = this.ownership;
-    if (steps && this.#verdict) logDone(steps, this.#verdict);
-    this.#steps?.noteCommit(this.#step, this.#earlier, this.#makesUp);
-    if (this.#changedRows) this.#steps?.noteCommittedWrite();
+    if (this.#carriesMark) this.ownership.verdict?.logDone();
+    this.#carriesMark = false;
   }
 
-  async beforeRollback() {
-    const steps = this.#steps;
+  beforeRollback() {
     this.#dropMark();
     this.#enter('rolling-back');
-    if (!steps) return;
-    // The question costs a round trip, and one more plain rollback would not change the verdict.
-    const addsNothing = steps.hasFailed && this.ownership.hooked.size === 1
-      && !this.#error && !this.#isGivenUp;
-    if (!addsNothing && await this.#hasWritten().catch(() => true)) this.#fail();
   }
 
   /** The transaction will not commit, so the key need not wait. @param {Refused | null} refusal */
   async abandon(refusal) {
     this.#refusal ??= refusal;
     this.#dropMark();
-    this.#fail();
     this.#enter('abandoned');
     await this.ownership.detach(this);
   }
 
   async end() {
+    this.#dropMark();  // a statement such as PREPARE TRANSACTION ends it without a commit
     this.#state = 'ended';
     this.#connection.transactions.delete(this.ownership);
     await this.ownership.detach(this);

@@ -6,6 +6,16 @@ const { isTrue, portable } = require('../connection/statements');
 const { scopes } = require('./scope');
 /** @import { Query } from '../connection/statements' */
 
+const DAY = 86_400;
+/** Ticks in this range are taken for Unix seconds. It ends with the year 9999. */
+const FIRST_TIME = 1e9, LAST_TIME = 253_402_300_799;
+
+/** Adds the date to a tick that is a midnight in UTC. @param {bigint | number | string} tick */
+function describeTick(tick) {
+  const time = Number(tick), isDate = time >= FIRST_TIME && time <= LAST_TIME && time % DAY === 0;
+  return `tick ${tick}${isDate ? ` (${new Date(time * 1000).toISOString().slice(0, 10)})` : ''}`;
+}
+
 class Job {
   /** What `fence_once` returned for `fence_finish`. */
   #token = '';
@@ -26,7 +36,9 @@ class Job {
     this.#onOvertaken = onOvertaken;
   }
 
-  toString() { return `${this.tick === null ? 'the run' : `tick ${this.tick}`} of ${this.lease}`; }
+  toString() {
+    return `${this.tick === null ? 'the run' : describeTick(this.tick)} of ${this.lease}`;
+  }
 
   /**
    * Takes the answer of `fence_once`. Returns the campaign's part, or null if the job is not due.
@@ -47,7 +59,8 @@ class Job {
       return this.logSkip(this.minInterval === null || this.tick !== null && `${this.tick}` === tick
         ? 'it is done' : `it last ran less than ${this.minInterval / 1000} s ago`);
     }
-    this.logSkip(`the later tick ${tick} is done`, this.#onOvertaken ? 'skipped' : 'overtaken');
+    this.logSkip(`the later ${describeTick(tick)} is done`,
+      this.#onOvertaken ? 'skipped' : 'overtaken');
     await this.#onOvertaken?.(BigInt(tick));
   }
 
@@ -63,15 +76,11 @@ class Job {
       `skipped ${this}, because ${reason}${advice}`, { subject: lease });
   }
 
-  /** Asserts the key, and gives `[steps, xid]`. @param {Query} query @param {string[]} sent */
-  step(query, sent) { return query(...portable(this.lease, 'fence_step', sent.join(' '))); }
-
-  /** Marks the run if the steps stand. @param {Query} query @param {string[]} [steps] */
-  finish(query, steps) {
-    const rest = steps ? [steps.join(' ')] : [];
-    return after(query(...portable(this.lease, 'fence_finish', this.#token, ...rest)),
+  /** Gives the answer of `fence_finish`. @param {Query} query @param {[] | [string]} steps */
+  finish(query, ...steps) {
+    return after(query(...portable(this.lease, 'fence_finish', this.#token, ...steps)),
       ([done]) => isTrue(done));
   }
 }
 
-module.exports = { Job };
+module.exports = { Job, describeTick };

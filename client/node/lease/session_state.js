@@ -7,7 +7,7 @@ const { Outage } = require('../connection/outage');
 const { Pool } = require('../connection/pool');
 const { FenceError } = require('../errors');
 const { SessionLogger } = require('../logger');
-const { callDeadline, refusalLimit } = require('../timing');
+const { QUEUE_NOTICE, callDeadline, refusalLimit } = require('../timing');
 const { ConnectionWaits } = require('./connection_waits');
 const { ReleaseQueue } = require('./release_queue');
 const { Renewal } = require('./renewal');
@@ -49,9 +49,10 @@ class SessionState {
     this.dialer = new Dialer(refusalLimit(lease));
     this.outage = new Outage(this.logger, this.dialer);
     this.pool = new Pool(connect, lease, this.logger, this.dialer, maxConnections);
+    if (!alone) this.pool.onLongWait = () => this.#logQueue();  // a single owner lacks the option
     this.calls = this.pool.calls;
     const { further } = this.pool;
-    this.waiters = new Waiters(() => Math.max(Math.floor(further.mostForCalls / 2), 1));
+    this.waiters = new Waiters(further.limited ? Math.max(Math.floor(further.most / 2), 1) : 1);
     this.connectionWaits = new ConnectionWaits(() => further.full
       ? `maxConnections is ${maxConnections}, which leaves ${further.most} for transactions`
       : 'a further login has failed, perhaps because the server has no connection to spare');
@@ -66,6 +67,14 @@ class SessionState {
   call(sql, values, limits) {
     this.renewal.catchUp();
     return this.pool.inTurn((connection) => connection.call(sql, values, limits), limits);
+  }
+
+  #logQueue() {
+    if (this.outage.ongoing) return;
+    this.pool.onLongWait = null;
+    this.logger.warn('calls-queued', `reports that a call has waited ${QUEUE_NOTICE / 1000} s for a`
+      + ' connection behind other calls of this session; if many callers share the session, raise'
+      + ' maxConnections');
   }
 
   close() { return this.#closed ??= this.#close(); }

@@ -62,8 +62,8 @@ class Waiters {
   /** The keys that the session itself holds. @type {Map<string, Lease>} */
   held = new Map();
 
-  /** @param {() => number} polls how many repeated polls may be under way at once */
-  constructor(polls) { this.turns = new Queue(polls); }
+  /** @param {number} polls how many repeated polls may be under way at once */
+  constructor(polls) { this.turns = new Queue(() => polls); }
 
   /** The key is released or lost, so its next waiter polls at once. @param {Lease} lease */
   free(lease) {

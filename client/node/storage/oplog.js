@@ -2,7 +2,7 @@
 // Appends to the log of an owner's key, reads it, and trims it.
 const check = require('../arguments');
 const { now } = require('../clock');
-const { SQL } = require('../connection/statements');
+const { SQL, isTrue } = require('../connection/statements');
 const { Conflict, ConnectionLost, FenceError, UnknownOutcome, inDoubt } = require('../errors');
 const { change } = require('./values');
 /** @import { Ownership, Via } from '../transaction/ownership' */
@@ -38,11 +38,23 @@ class KeyLog {
   async #page(via, from) {
     const lease = this.#lease, stored = this.#stored, { namespace, key } = lease;
     const { rows } = await via.call(SQL.read, [namespace, key, from]);
+    const hasGap = rows.length === 0 || BigInt(rows[0][0]) > from;
+    if (hasGap && from >= 1n && from <= (this.last ?? from)) await this.#refuseTrimmed(via, from);
     if (rows.length > 0 || from > stored || stored === 0n) return rows;
     if ((await via.call(SQL.trimmed, [namespace, key, stored, stored])).rows.length > 0) return [];
     await via.call(SQL.check, lease.me);  // the key may have been deleted
     throw new FenceError(`the log of ${lease} was not read up to idx ${stored}, which was stored;`
       + ' send reads to the primary, and run fence_doctor there');
+  }
+
+  /** Throws if a trim has removed that idx. @param {Via} via @param {bigint} from */
+  async #refuseTrimmed(via, from) {
+    const lease = this.#lease;
+    if (!isTrue((await via.call(SQL.reportsTrims, [])).rows[0][0])) return;
+    const { rows: [[through]] } = await via.call(SQL.trimmedThrough, [lease.namespace, lease.key]);
+    if (through === null || from > BigInt(through)) return;
+    throw new FenceError(`the log of ${lease} was trimmed through idx ${through}, so it cannot be`
+      + ` read from idx ${from}; read a newer snapshot, or pass no first idx to read what remains`);
   }
 
   /** @param {string | Uint8Array} payload */

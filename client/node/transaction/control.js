@@ -27,17 +27,6 @@ const PATTERNS = [
 /** Of several, the first in this list stands for the text. @type {Kind[]} */
 const MAY_BE_MIXED = ['statement', 'role', 'lock', 'setting'];
 const ORDINARY = /^\s*(select|insert|update|delete|with)\b/i;
-const WRITE = /^(with\b[^]*\)\s*)?(insert|update|delete|merge)\b/i;
-const READ = /^[\s(]*(select|with|values|table)\b(?![^]*\b(into|set|delete)\b)/i;
-const SETTING = /^(set(?!\s+constraints\b)|reset|show|lock)\b/i;
-const CALL = /(?<![\w$."\u0080-\uffff])[\w$."\u0080-\uffff]+(?=\s*\()/g;
-/**
- * A parenthesis after one of these words calls no function that writes. Reading pg_locks is slow on
- * a busy server, so the list spares the usual reads that question.
- */
-const HARMLESS = new Set(`all and any array as avg by cast coalesce count else exists filter from
-  having in join lateral lower max min nextval not now on or over select set_config sum then union
-  upper using values when where`.split(/\s+/));
 const TOKEN = new RegExp([/--[^\r\n]*|\/\*|;|"[^"]*"|'[^']*'/,
   /(?<![\w$])[Ee]'[^'\\]*(?:(?:\\[^]|'')[^'\\]*)*'/,
   /(?<![\w$])(\$[\w\u0080-\uffff]*\$)[^]*?\1/].map(({ source }) => source).join('|'), 'g');
@@ -106,22 +95,4 @@ function classify(text) {
   return { kind: MAY_BE_MIXED.find((kind) => kinds.includes(kind)) ?? 'statement' };
 }
 
-/**
- * Whether the text has an INSERT, UPDATE, DELETE or MERGE. A failure has no command tag to tell.
- * @type {(text: unknown) => boolean}
- */
-const isWrite = (text) =>
-  typeof text === 'string' && statementsIn(text).some((one) => WRITE.test(one));
-
-/** @type {(statement: string) => boolean} */
-const isPlainRead = (statement) => SETTING.test(statement) || READ.test(statement)
-  && (statement.toLowerCase().match(CALL) ?? []).every((word) => HARMLESS.has(word));
-
-/**
- * Whether the text can write although no command tag shows that, as COPY and a function can.
- * @type {(text: unknown) => boolean}
- */
-const mayHideWrite = (text) => typeof text !== 'string'
-  || statementsIn(text).some((one) => !WRITE.test(one) && !isPlainRead(one));
-
-module.exports = { classify, controlsIn, isOrdinary, isWrite, mayHideWrite };
+module.exports = { classify, controlsIn, isOrdinary };

@@ -3,7 +3,7 @@
 // for that, because once the connection has broken, no server can tell whether a COMMIT was sent.
 const { replaceMethod } = require('../connection/replace_method');
 const { SQL } = require('../connection/statements');
-const { FenceError } = require('../errors');
+const { FenceError, refusalIn } = require('../errors');
 const { controlsIn } = require('./control');
 /** @import { Connection } from '../connection/connection' */
 
@@ -18,12 +18,17 @@ const commits = (text) => controlsIn(text).some(({ kind }) => kind === 'commit')
 class EarlyEndWatch {
   #connection;
   #mayHaveCommitted = false;
+  #isLent = false;
+  #hasEndedInLoan = false;
 
   /** @param {Connection} connection */
   constructor(connection) { this.#connection = connection; }
 
   /** Whether the application may have stored something by a commit of its own. */
   get mayHaveCommitted() { return this.#mayHaveCommitted; }
+
+  /** Whether `endLoan` has found the transaction gone. */
+  get hasEndedInLoan() { return this.#hasEndedInLoan; }
 
   /** Notes what the application sends. @param {any} query the first argument of pg's `query` */
   note(query) {
@@ -33,12 +38,34 @@ class EarlyEndWatch {
       || commits(String(query?.text ?? query));
   }
 
-  /** On SQLite, the client's savepoint shows whether the transaction is still its own. */
-  checkSavepoint() {
+  /**
+   * SQLite rolls back by itself after some errors, and the work's next statement would commit
+   * without an assertion. During a loan, the extension then refuses every commit of the connection.
+   */
+  beginLoan() {
+    this.#connection.runOnSqlite(SQL.savepoint, []);
+    this.#isLent = true;
     try {
-      this.#connection.runOnSqlite(SQL.releaseSavepoint, []);
+      this.#connection.runOnSqlite(SQL.lend, []);
+    } catch (error) {
+      if (refusalIn(error)?.code !== 'ZF010') throw error;  // extensions before 0.11.0 lack loans
+    }
+  }
+
+  /**
+   * Ends the loan, if there is one. If that fails, this returns the error, and closes the
+   * connection, which may never commit again.
+   */
+  endLoan() {
+    try {
+      if (this.#isLent) this.#connection.runOnSqlite(SQL.releaseSavepoint, []);
+      return undefined;
     } catch (/** @type {any} */ error) {
-      this.#mayHaveCommitted ||= /^no such savepoint/.test(error.message);
+      this.#connection.close();
+      this.#hasEndedInLoan = /^no such savepoint/.test(error.message);
+      return this.#hasEndedInLoan ? endedEarly() : error;
+    } finally {
+      this.#isLent = false;
     }
   }
 

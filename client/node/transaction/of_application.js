@@ -1,15 +1,15 @@
 'use strict';
 // Asserts the key in the application's own transactions, whichever library began them.
-const { after } = require('../clock');
+const { after, unlessAborted } = require('../clock');
 const { withSecret } = require('../connection/secret');
 const { SQL, WRITER, numbered, portable } = require('../connection/statements');
 const { isBreak } = require('../connection/transient_errors');
 const { ConnectionLost, SetupError, driverError, hide, refusalIn } = require('../errors');
 const { noteReleaseInside } = require('../lease/release_queue');
-const { assertKey } = require('./job_steps');
+const { WHY_NOT } = require('./job_verdict');
 /** @import { Query, Sql } from '../connection/statements' */
 /** @import { Lease } from '../lease/states' */
-/** @import { JobSteps } from './job_steps' */
+/** @import { JobVerdict } from './job_verdict' */
 
 const REMEMBERED = 16;  // how many of the application's transactions are kept
 
@@ -125,7 +125,23 @@ function queryOn(lease, db) {
   };
 }
 
-/** @typedef {{query: Query, xid?: string}} Asserted a transaction, which has no ID on SQLite */
+/**
+ * A transaction, which has no ID on SQLite. With an `obstacle`, it cannot carry a job's mark.
+ * @typedef {{db: unknown, query: Query, xid?: string, obstacle?: string}} Asserted
+ */
+
+/**
+ * Whether the application has yet to roll back after an error. The server reports such a
+ * transaction as rolled back, so only its connection can tell. That may have another user by now.
+ * @param {Asserted} transaction @param {number} deadline in milliseconds
+ */
+async function isAborted({ db, query }, deadline) {
+  if (unwrap(db).getTransactionStatus?.() === 'I') return false;
+  const answer = Promise.try(query, SQL.requireSound.pg, []);
+  // Prisma has a code of its own, and gives the server's in its message.
+  return unlessAborted(answer, AbortSignal.timeout(deadline))
+    .then(() => false, (error) => /25P02/.test(`${driverError(error)?.code} ${error?.message}`));
+}
 
 /** The application's transactions in which one owner's key was asserted. */
 class ApplicationTransactions {
@@ -137,7 +153,7 @@ class ApplicationTransactions {
   #mayHaveAsserted = false;
 
   /**
-   * @param {{lease: Lease, steps?: JobSteps, own: Iterable<{xid: unknown}>,
+   * @param {{lease: Lease, verdict?: JobVerdict, own: Iterable<{xid: unknown}>,
    *   hooked: Iterable<{xid: unknown}>, askAtEnd: (sql: Sql, values: unknown[]) => Promise<any>}}
    *   owner with its other open transactions
    */
@@ -150,11 +166,10 @@ class ApplicationTransactions {
   includes(xid) { return this.#asserted.some((one) => one.xid === xid); }
 
   get assertion() {
-    const { lease, steps } = this.#owner, [sql, values] = portable(lease, 'fence_assert');
+    const { lease } = this.#owner, [sql, values] = portable(lease, 'fence_assert');
     lease.limits.guard();
     lease.stallWatch.note();  // the client will not see the assertion run
     this.#mayHaveAsserted = true;
-    steps?.requireFinish();  // no step tells whether that transaction commits
     const text = lease.session.sqlite ? sql : numbered(sql), strings = sql.split('?');
     const toJSON = () => ({ text });  // this hides the writer
     return { text, sql, strings: Object.assign(strings, { raw: strings }), values,
@@ -163,16 +178,15 @@ class ApplicationTransactions {
 
   /** @param {unknown} db */
   assertOn(db) {
-    const { lease, steps, own, hooked } = this.#owner;
-    steps?.fail('unhooked');
-    const query = queryOn(lease, db), assert = () => assertKey(this.#owner, query);
+    const { lease, own, hooked } = this.#owner, query = queryOn(lease, db);
+    const assert = () => after(query(...portable(lease, 'fence_assert')), ([, xid]) => xid);
     /** @param {string | undefined} xid */
     const remember = (xid) => {
       lease.stallWatch.note();
       if ([...own].some((one) => one.xid === xid)) return;
       if ([...hooked].some((one) => one.xid === xid)) this.#seenByHook.add(query);
       const others = this.#asserted.filter((other) => other.xid !== xid);
-      this.#asserted = [...others.slice(1 - REMEMBERED), { query, xid }];
+      this.#asserted = [...others.slice(1 - REMEMBERED), { db, query, xid }];
       this.#mayHaveAsserted = true;
     };
     if (lease.session.sqlite) {
@@ -185,7 +199,6 @@ class ApplicationTransactions {
       if (lease.session.calls.extension && !mayWrap(db)) return remember(await assert());
       const [xid] = await query(SQL.xid.pg, []);
       if (await assert() === xid) return remember(xid);
-      steps?.fail('unhooked');
       throw new SetupError('ZF012 configuration: an assertion needs an open transaction',
         { code: 'ZF012' });
     })();
@@ -193,26 +206,35 @@ class ApplicationTransactions {
 
   /** @param {unknown} db */
   finish(db) {
-    const { lease, steps } = this.#owner;
-    if (!steps) throw new TypeError('only an owner from once can finish a tick');
+    const { lease, verdict } = this.#owner;
+    if (!verdict) throw new TypeError('only an owner from once can finish a tick');
     // Even if this fails, the end of the block must not mark the tick apart from the job.
-    steps.requireFinish();
-    const mark = () => steps.job.finish(queryOn(lease, db));
+    verdict.noteFinish();
+    const mark = () => verdict.job.finish(queryOn(lease, db));
     return after(after(this.assertOn(db), mark), () => {});
   }
 
   /** Gives the transactions that are still open, except those that a hook follows. */
   async stillOpen() {
-    const owner = this.#owner, { lease } = owner, open = [];
-    for (const { query, xid } of this.#asserted) {
-      if (xid && this.#seenByHook.has(query)) continue;
-      // SQLite refuses an assertion outside a transaction.
-      const isOpen = xid ? (await owner.askAtEnd(SQL.status, [xid])).rows[0][0] === 'in progress'
-        : !lease.loss && await (async () => query(...portable(lease, 'fence_assert')))()
-          .catch(() => false);
-      if (isOpen) open.push({ query, xid });
+    const open = [];
+    for (const one of this.#asserted) {
+      if (one.xid && this.#seenByHook.has(one.query)) continue;
+      const status = await this.#statusOf(one), { lease, verdict } = this.#owner;
+      if (verdict && one.xid && status !== 'committed'
+        && await isAborted(one, lease.session.deadline)) {
+        open.push({ ...one, obstacle: WHY_NOT.aborted });
+      } else if (status === 'in progress') open.push(one);
     }
     return open;
+  }
+
+  /** In the words of `pg_xact_status`. @param {Asserted} transaction */
+  async #statusOf({ query, xid }) {
+    const owner = this.#owner, { lease } = owner;
+    if (xid) return (await owner.askAtEnd(SQL.status, [xid])).rows[0][0];
+    // SQLite refuses an assertion outside a transaction.
+    return lease.loss ? null : Promise.try(query, ...portable(lease, 'fence_assert'))
+      .then(() => 'in progress', () => null);
   }
 
   /** Whether a release would wait for the write lock of one of these transactions. */

@@ -1,19 +1,17 @@
 'use strict';
 // A transaction that the client begins and commits as an owner. It notices a silent rollback, and
 // reports an unknown outcome.
-const { SQL, asQuery, isTrue } = require('../connection/statements');
+const { SQL, asQuery, portable } = require('../connection/statements');
 const { isDiskFull, isOutage } = require('../connection/transient_errors');
-const { ConnectionLost, FenceError, Refused, inDoubt } = require('../errors');
+const { ConnectionLost, FenceError, Refused, driverError, inDoubt } = require('../errors');
 const { commitDeadline } = require('../timing');
 const { borrow } = require('./borrow');
 const { EarlyEndWatch, endedEarly } = require('./ended_early');
-const { assertKey } = require('./job_steps');
 /** @import { Connection } from '../connection/connection' */
 /** @import { Sql } from '../connection/statements' */
 /** @import { Lease } from '../lease/states' */
-/** @import { JobSteps } from './job_steps' */
 
-/** @typedef {{lease: Lease, steps?: JobSteps, own?: Set<Transaction>}} Owner */
+/** @typedef {{lease: Lease, own?: Set<Transaction>}} Owner */
 /**
  * In the state `committing`, the COMMIT may have reached the database.
  * @typedef {'open' | 'committing' | 'ended'} State
@@ -40,7 +38,7 @@ class Transaction {
   }
 
   /**
-   * Commits one statement at READ COMMITTED. Like an append, it is no step of the owner's job.
+   * Commits one statement at READ COMMITTED.
    * @param {Lease} lease @param {Sql} sql @param {unknown[]} values
    * @param {unknown[]} answers gets the result, even if the commit then fails
    */
@@ -64,7 +62,6 @@ class Transaction {
     this.watch = new EarlyEndWatch(connection);
     this.#giveBack = giveBack;
     owner.own?.add(this);
-    owner.steps?.fail('unhooked');  // the assertion takes this back
     this.#lease.signal.addEventListener('abort', this.#cut);
   }
 
@@ -80,6 +77,7 @@ class Transaction {
     if (this.#isCommitting) return;
     const { group, session, heldUntil } = this.#lease;
     const limited = Math.min(session.maxStall ?? Infinity, heldUntil) < Infinity;
+    this.watch.endLoan();  // a pool's `close` may keep the connection for its next user
     if (group || limited) session.pool.interrupt(this.connection);
     else this.connection.close();
     this.#end();
@@ -122,8 +120,8 @@ class Transaction {
   }
 
   async assert(call = this.call.bind(this)) {
-    this.#xid = await assertKey(this.#owner, asQuery(call));
-    if (this.connection.sqlite) await this.run(SQL.savepoint);
+    [, this.#xid] = await asQuery(call)(...portable(this.#lease, 'fence_assert'));
+    if (this.connection.sqlite) this.watch.beginLoan();
   }
 
   /** A call as the owner. @param {Sql} sql @param {unknown[]} values */
@@ -136,23 +134,15 @@ class Transaction {
 
   /** Throws if other code has ended the transaction, whether or not it has begun another. */
   async verify() {
-    try {
-      if (this.connection.sqlite) await this.call(SQL.releaseSavepoint, []);
-      else if ((await this.call(SQL.xid, [])).rows[0][0] !== this.xid) throw endedEarly();
-    } catch (/** @type {any} */ error) {
-      if (/^no such savepoint/.test(error.message)) throw endedEarly();
-      if (error.code !== '25P02') throw error;  // `commit` reports a failed transaction
+    if (this.connection.sqlite) {
+      const failure = this.watch.endLoan();
+      if (failure) throw failure;
+      return;
     }
-  }
-
-  /** Whether it holds the lock of a write. It is false on SQLite, which has no hook. */
-  async hasWritten() {
-    if (this.connection.sqlite) return false;
     try {
-      return isTrue((await this.call(SQL.hasWritten, [0])).rows[0][0]);
+      if ((await this.call(SQL.xid, [])).rows[0][0] !== this.xid) throw endedEarly();
     } catch (/** @type {any} */ error) {
       if (error.code !== '25P02') throw error;  // `commit` reports a failed transaction
-      return false;
     }
   }
 
@@ -200,6 +190,7 @@ class Transaction {
   }
 
   async rollback() {
+    this.#owner.own?.delete(this);  // the `release` of a wrapped client does not wait for this
     // PostgreSQL has ended the transaction if its COMMIT failed.
     const ended = this.#state === 'ended' || this.#isCommitting && !this.connection.sqlite;
     if (!ended) await this.connection.rollback();
@@ -225,11 +216,12 @@ class Transaction {
   /** Rolls back, and returns what to throw for the error that ended the transaction. */
   async abort(/** @type {unknown} */ thrown) {
     const failedIn = this.#state, error = this.connection.convert(thrown, failedIn === 'ended');
-    // A full disk is left out here, because SQLite may then have ended the transaction itself.
-    if (this.#xid === undefined && failedIn === 'open' && isOutage(error)) {
-      this.watch.checkSavepoint();
-    }
+    this.watch.endLoan();
     await this.rollback();
+    // The extension's refusal of a late commit says only "constraint failed". A full disk is left
+    // out here, because SQLite may then have ended the transaction itself.
+    const isLateCommit = driverError(error)?.code === 'SQLITE_CONSTRAINT_COMMITHOOK';
+    if (this.watch.hasEndedInLoan && (isLateCommit || isOutage(error))) return endedEarly(error);
     const reason = error instanceof ConnectionLost ? await this.#lease.explain(error) : error;
     switch (this.#outcomeOf(error, failedIn)) {
       case 'rolled-back': return this.#lease.noteIfMine(reason);

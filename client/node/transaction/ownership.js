@@ -5,27 +5,26 @@ const { now, unlessAborted } = require('../clock');
 const { Queue } = require('../connection/queue');
 const { SQL, asQuery } = require('../connection/statements');
 const { isBreak } = require('../connection/transient_errors');
-const { hooks } = require('../current');
 const {
   ConnectionLost, FenceError, Refused, Unconfirmed, UnknownOutcome, driverError, hide, refusalIn,
 } = require('../errors');
 const { noteReleaseInside, releasedInside } = require('../lease/release_queue');
 const { inside, refuseNesting, scopes } = require('../lease/scope');
 const { RELEASE_DEADLINE, renewalPause } = require('../timing');
-const { JobSteps } = require('./job_steps');
-const { WHY_NOT, logDone, mark, notDone, verdictOf } = require('./job_verdict');
+const { JobVerdict, WHY_NOT } = require('./job_verdict');
 const { ApplicationTransactions } = require('./of_application');
 const { Transaction } = require('./of_owner');
 /** @import { Query, Sql } from '../connection/statements' */
 /** @import { Lease } from '../lease/states' */
+/** @import { Asserted } from './of_application' */
 
 /** @typedef {Lease | Transaction} Via the transaction that the caller is in, if there is one */
 /**
  * What an ownership needs of a HookedTransaction, whose class lies in a higher folder.
  * @typedef {object} Hooked
- * @property {string} xid @property {() => void} takeMark
+ * @property {string} xid @property {string} [obstacle] @property {() => void} takeMark
  * @property {(ask: (sql: Sql, values: unknown[]) => Promise<any>) => Promise<boolean>} decidesJob
- * @property {(block: any) => boolean} belongsTo
+ * @property {(block: any) => boolean} belongsTo @property {boolean} isAborted
  * @property {(refusal: Refused | null) => Promise<void>} abandon
  */
 
@@ -38,8 +37,8 @@ class Ownership {
   own = new Set();
   /** The open transactions in which a hook has asserted the key. @type {Set<Hooked>} */
   hooked = new Set();
-  /** The first block that has made the owner current. @type {object | undefined} */
-  firstBlock;
+  /** How many calls of a wrapped pool are waiting for a client. */
+  checkouts = 0;
   /** @type {import('../lease/scope').Scope & {transaction: Transaction, queue: Queue} | null} */
   #scope = null;
   /** How many calls of `transaction` are running or waiting for their turn. */
@@ -54,7 +53,7 @@ class Ownership {
   /** @param {Lease} lease @param {import('../lease/job').Job} [job] */
   constructor(lease, job) {
     this.lease = lease;
-    this.steps = job && new JobSteps(job);
+    this.verdict = job && new JobVerdict(job);
     this.ofApplication = new ApplicationTransactions(this);
   }
 
@@ -85,14 +84,14 @@ class Ownership {
 
   /**
    * Waits for the turn that ends the ownership, unless the key is lost.
-   * @param {Promise<unknown>} turn @param {unknown} limited true if the work of a job has ended
+   * @param {Promise<unknown>} turn @param {JobVerdict} [verdict] if the work of a job has ended
    */
-  async awaitEarlier(turn, limited) {
+  async awaitEarlier(turn, verdict) {
     let seen = this.#scope;
     // Work that did not await a transaction may wait for `once` in it, which would never end.
-    const timer = !limited ? undefined : setInterval(() => {
+    const timer = !verdict ? undefined : setInterval(() => {
       if (seen && seen === this.#scope) {
-        this.lease.lose(notDone(WHY_NOT.leftOpen), 'released');
+        this.lease.lose(verdict.notDone(WHY_NOT.leftOpen), 'released');
       }
       seen = this.#scope;
     }, LEFT_OPEN);
@@ -126,11 +125,7 @@ class Ownership {
           this.#scope = null;
           return scope.queue.enter();  // this waits for calls that the callback did not await
         });
-        // A write here forgives the failures that the hook sees later.
-        const hasWritten = hooks.installed && this.steps?.lacksWrite
-          && await transaction.hasWritten();
         await transaction.commitVerified();
-        if (hasWritten) this.steps?.noteCommittedWrite();
         lease.stallWatch.note();
         return result;
       } catch (thrown) {
@@ -194,22 +189,43 @@ class Ownership {
    * the application is still open, the mark and the release go into it, and the result is true.
    */
   async settle() {
-    const { lease, steps, ofApplication } = this;
+    const { lease, verdict, ofApplication } = this;
     // Without its mark a job would run again, so it outlasts a short outage.
-    if (steps) this.#repeatUntil = now() + lease.session.lease;
+    if (verdict) this.#repeatUntil = now() + lease.session.lease;
     const open = lease.loss ? [] : await ofApplication.stillOpen().catch((error) => {
-      if (steps) throw error;
+      if (verdict) throw error;
       return [];
     });
-    const last = open.length === 1 && !lease.loss ? open[0] : undefined;
-    if (steps) {
-      const deciding = lease.loss ? [] : await this.#decidingTransactions();
-      if (deciding.length === 0) await this.#markNow(steps, last?.query);
-      else if (deciding.length + open.length === 1) deciding[0].takeMark();
-      else throw notDone(WHY_NOT.leftOpen);
-    }
+    const last = open.length === 1 && !open[0].obstacle && !lease.loss ? open[0] : undefined;
+    if (verdict) await this.#settleJob(verdict, open, last);
     if (last) await ofApplication.releaseIn(last);
     return Boolean(last);
+  }
+
+  /**
+   * @param {JobVerdict} verdict @param {Asserted[]} asserted the open ones that no hook follows
+   * @param {Asserted} [last] the only one of them, if it can commit
+   */
+  async #settleJob(verdict, asserted, last) {
+    const hooked = this.lease.loss ? [] : await this.#decidingTransactions();
+    // A job that has called `finish` may be done despite a loss.
+    if (!verdict.hasCalledFinish) this.lease.limits.guard();
+    const whyNot = this.#whyNot([...asserted, ...hooked]);
+    if (whyNot) verdict.keepDue(whyNot);
+    verdict.require();
+    if (hooked.length === 1 && !whyNot) hooked[0].takeMark();
+    else await this.#markNow(verdict, last?.query);
+  }
+
+  /**
+   * Gives what keeps the job due now that its work has returned, if anything.
+   * @param {{obstacle?: string}[]} open the application's transactions on which the job depends
+   */
+  #whyNot(open) {
+    const outer = scopes().find(({ lease }) => lease.loss && lease.state === 'lost');
+    if (outer) return `the enclosing ${outer.lease} is lost; let its next owner run the job`;
+    if (open.length > 1 || this.own.size > 0 || this.checkouts > 0) return WHY_NOT.leftOpen;
+    return open[0]?.obstacle;
   }
 
   /**
@@ -218,9 +234,9 @@ class Ownership {
    * @param {Sql} sql @param {unknown[]} values
    */
   async askAtEnd(sql, values) {
-    const { lease, steps } = this, { session } = lease, left = () => this.#repeatUntil - now();
+    const { lease, verdict } = this, { session } = lease, left = () => this.#repeatUntil - now();
     const givesUp = () =>
-      left() <= 0 || lease.loss || steps?.job.signal?.aborted || session.closing.aborted;
+      left() <= 0 || lease.loss || verdict?.job.signal?.aborted || session.closing.aborted;
     let failure, limits;
     for (;;) {
       try {
@@ -250,19 +266,18 @@ class Ownership {
   }
 
   /**
-   * Throws unless the job is done. A job that has called `finish` may be done despite a loss.
-   * @param {JobSteps} steps @param {Query} [inside] an open transaction of the application
+   * Throws unless the job is done.
+   * @param {JobVerdict} verdict @param {Query} [inside] an open transaction of the application
    */
-  async #markNow(steps, inside) {
-    const { lease } = this, { needsFinish } = steps, verdict = verdictOf(steps);
-    if (!needsFinish) lease.limits.guard();
+  async #markNow(verdict, inside) {
+    const { lease } = this;
     const alone = asQuery((sql, values) => this.askAtEnd(sql, values).catch((error) => {
-      if (!(error instanceof ConnectionLost) || needsFinish) throw lease.note(error);
-      throw new UnknownOutcome(`cannot confirm that ${steps.job} is done: ${error.message}`,
+      if (!(error instanceof ConnectionLost) || verdict.hasCalledFinish) throw lease.note(error);
+      throw new UnknownOutcome(`cannot confirm that ${verdict.job} is done: ${error.message}`,
         { cause: error });
     }));
-    if (!await mark(steps, verdict, inside ?? alone)) throw lease.loss ?? notDone(verdict.whyNot);
-    logDone(steps, verdict);
+    if (!await verdict.mark(inside ?? alone)) throw lease.loss ?? verdict.notDone();
+    verdict.logDone();
   }
 }
 

@@ -74,8 +74,6 @@ class Client {
       }
       if (!commits) result = await this.#statement(transaction, words, text);
       if (open && !commits) return result;
-      // Without a step, an empty transaction would count as a failure of the job.
-      if (this.#ownership.steps && !transaction.hasAsserted) await transaction.assert();
       if (this.#doubtful) await transaction.verify();
       const committed = await transaction.commit();
       this.#transaction = null;
@@ -125,12 +123,12 @@ function wrap(ownership, pool) {
   async function connect() {
     lease.limits.guard();
     const connection = new Connection(() => pool.connect(), deadline, logger);
+    ownership.checkouts += 1;
     // The pool may be full, so only the key's loss ends this wait.
     await unlessAborted(connection.open(Infinity), lease.signal).catch((error) => {
-      ownership.steps?.fail('unhooked');
       connection.close();
       throw error;
-    });
+    }).finally(() => { ownership.checkouts -= 1; });
     const client = new Client(ownership, connection), { queue } = connection;
     let released = false;
     return overlay(connection.db, {

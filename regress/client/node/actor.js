@@ -231,9 +231,11 @@ const verbs = {
   },
   cancel: (id, other) => cancels.get(other)?.abort(),
   append: (id, key, text) => owners.get(key).append(text),
-  async read(id, key, from) {
+  async read(id, key, from, pause) {
     const payloads = [];
-    for await (const { payload } of owners.get(key).read(BigInt(from))) payloads.push(payload);
+    for await (const { payload } of owners.get(key).read(from === '-' ? undefined : BigInt(from))) {
+      if (payloads.push(payload) === 1 && pause) await pauseOf(id);
+    }
     return payloads.join() || '-';
   },
   put: (id, key, name, text) => owners.get(key).put(name, text.replaceAll("'", '')),
@@ -250,6 +252,11 @@ const verbs = {
     return answer.join();
   }),
   write: (id, key, note, then) => write(id, owners.get(key), note, then),
+  script: (id, key, ...words) => owners.get(key).transaction(async (db) => {
+    for (const text of words.join(' ').split(';').map((one) => one.trim())) {
+      await (text === 'pause' ? pauseOf(id) : Promise.try(() => db.exec(text)).catch(() => {}));
+    }
+  }),
   within: (id, key, other, note) => owners.get(key).transaction(() => verbs.write(id, other, note)),
   once: async (id, key, tick, wait, pause) =>
     await session.once('scene', key, BigInt(tick), { wait: limit(wait) },

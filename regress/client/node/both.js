@@ -52,9 +52,9 @@ test('entries come back exact, in order and across pages', async (t) => {
   assert.deepEqual((await entries(owner, 2)).map((entry) => Number(entry.idx)),
     Array.from({ length: 1002 }, (_, i) => i + 2));
   let held = 0;  // What is yielded after the trim was on the first page.
-  for await (const { idx } of owner.read()) {
-    if (++held === 1) await owner.trim(idx + 1002n);
-  }
+  await assert.rejects(async () => {
+    for await (const { idx } of owner.read()) if (++held === 1) await owner.trim(idx + 1002n);
+  }, /trimmed through idx 1003, so it cannot be read from idx 1001/);
   assert.equal(held, 1000);
 });
 
@@ -62,13 +62,15 @@ test('a replay holds few large entries', async (t) => {
   const owner = await own(t), me = `'app', '${owner.key}', ${owner.epoch}, '${owner.writer}'`;
   for (let i = 0; i < 11; ++i) await owner.append(Buffer.alloc(i < 3 ? 1 : 2 ** 20));
   const seen = [];
-  for await (const { idx } of owner.read()) {
-    if (seen.push(idx) > 1) continue;
-    // What is yielded after the trim was held in memory.
-    await ask(`SELECT fence.fenced_drop_prefix(${me}, 11)`);
-    await ask(`SELECT fence.fenced_append_text(${me}, ${2n ** 63n - 1n}, 'last')`);
-  }
-  assert.deepEqual(seen, [1n, 2n, 3n, 4n, 5n, 6n, 7n, 2n ** 63n - 1n]);
+  await assert.rejects(async () => {
+    for await (const { idx } of owner.read()) {
+      // What is yielded after the trim was held in memory.
+      if (seen.push(idx) === 1) await ask(`SELECT fence.fenced_drop_prefix(${me}, 11)`);
+    }
+  }, /was trimmed through idx 11/);
+  assert.deepEqual(seen, [1n, 2n, 3n, 4n, 5n, 6n, 7n]);
+  await ask(`SELECT fence.fenced_append_text(${me}, ${2n ** 63n - 1n}, 'last')`);
+  assert.deepEqual((await entries(owner)).map(({ idx }) => idx), [2n ** 63n - 1n]);
 });
 
 test('the detail is found whatever the names', async (t) => {

@@ -40,6 +40,15 @@ test("calls that overlap take no further client of the application's pool", asyn
   await pool.end();
 });
 
+test("further clients of the application's pool go back to it when they are idle", async () => {
+  const pool = new Pool(), mine = new Session(() => pool.connect(), { lease, maxConnections: 5 });
+  await Promise.all(Array.from({ length: 20 }, () => mine.acquire('app', newKey(), () => {})));
+  await until(() => pool.totalCount > 2);
+  await until(() => pool.totalCount - pool.idleCount === 2);
+  await mine.close();
+  await pool.end();
+});
+
 test('a call of connect that has missed its deadline frees its place', async (t) => {
   let calls = 0;
   const mine = session(t, { lease: '12s', maxConnections: 3 },
@@ -64,7 +73,8 @@ test("a release does not overtake its key's append on another connection", async
 
 test('a campaign does not overtake a release that nobody has awaited', async (t) => {
   const { connect, order } = await proxy(t), key = newKey();
-  const mine = session(t, { lease }, connect), owner = await mine.acquire('app', key);
+  const mine = session(t, { lease, maxConnections: 4 }, connect);
+  const owner = await mine.acquire('app', key);
   await order('hold fence_release');
   const released = owner.release(), again = mine.acquire('app', key, { wait: 0 });
   await until(async () => await order('unspent') === '0');

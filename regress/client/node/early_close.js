@@ -1,5 +1,5 @@
 'use strict';
-// Work that closes the connection of the owner's transaction, on SQLite.
+// Work that ends the owner's transaction or closes its connection, on SQLite.
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
 const { insert, notes, open, own } = require('./place');
@@ -29,4 +29,15 @@ test("a locked file after the work's own COMMIT is final, and the cause", async 
   other.pragma('busy_timeout = 0');
   await assert.rejects(owner.transaction(() => other.exec('BEGIN IMMEDIATE')),
     { code: 'SQLITE_BUSY' });
+});
+
+test("a write after SQLite's own rollback is refused, and the owner goes on", async (t) => {
+  const owner = await own(t), { key } = owner;
+  await assert.rejects(owner.transaction(async (db) => {
+    await insert(db, key, 'first');
+    assert.throws(() => db.exec(`INSERT OR ROLLBACK INTO note VALUES ('${key}', 'first')`));
+    db.exec('CREATE TABLE late(n)');
+  }), (error) => /ended early/.test(error.message) && /COMMITHOOK/.test(error.cause.code));
+  await owner.transaction((db) => insert(db, key, 'second'));
+  assert.deepEqual(await notes(key), ['second']);
 });

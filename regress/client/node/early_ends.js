@@ -146,7 +146,6 @@ test('ROLLBACK and BEGIN in a job are an error, and leave its tick open', async 
   ]) {
     await assert.rejects(mine.acquire('app', key, job), ENDED);
     await assert.rejects(mine.once('app', key, 1, job), ENDED);
-    await assert.rejects(mine.once('app', key, 1, (owner) => job(owner).catch(ignore)), /not done/);
   }
   assert.deepEqual([await notes(key), await tick(key)], [[], []]);
 });

@@ -2,7 +2,8 @@
 // What the scenes cannot show of `once`: its arguments, its warning, and promises left running.
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
-const { file, newKey, open, session, tick, until, warnings } = require('./place');
+const { Refused, unfenced } = require('fencedb');
+const { newKey, session, takeOver, tick, until, warnings } = require('./place');
 const { dates, malformed } = require('../../conformance/vectors/ticks.json');
 
 test('with an interval, the tick may be left out', async (t) => {
@@ -57,11 +58,36 @@ test("a skip is logged with its reason, and as a warning if the key is the calle
       + ' its own']);
 });
 
-test('the error for a last transaction that was rolled back names finish', async (t) => {
-  await assert.rejects(session(t).once('app', newKey(), 1, async (owner) => {
+test('a finish that fails before it is sent leaves the job due', async (t) => {
+  const key = newKey();
+  await assert.rejects(session(t).once('app', key, '2027-01-09', async (owner) => {
     await owner.transaction(() => {});
-    await owner.transaction(() => Promise.reject(new Error('caught'))).catch(() => {});
-  }), /is not done, because its last transaction .* owner.finish/);
+    assert.throws(() => owner.finish({}), TypeError);
+  }), /tick 1799452800 \(2027-01-09\) of .* is not done, because finish has failed/);
+  assert.deepEqual(await tick(key), []);
+});
+
+test("a job stays due if its owner's signal aborts, but not if its wait's does", async (t) => {
+  const mine = session(t), key = newKey(), wait = new AbortController();
+  await mine.once('app', key, 1, { signal: wait.signal }, () => wait.abort());
+  await assert.rejects(mine.once('app', key, 2, async (owner) => {
+    await mine.close();
+    assert.ok(owner.signal.aborted);
+  }), /released/);
+  assert.deepEqual(await tick(key), ['1']);
+});
+
+test('a job stays due if an enclosing key is lost, unless it is unfenced', async (t) => {
+  const mine = session(t), key = newKey();
+  await mine.acquire('app', newKey(), async (outer) => {
+    await assert.rejects(mine.once('app', key, 1, async () => {
+      await takeOver(outer);
+      await assert.rejects(outer.check(), Refused);
+    }), /is not done, because the enclosing key .* is lost/);
+    assert.deepEqual(await tick(key), []);
+    await unfenced(() => mine.once('app', key, 1, () => {}));
+  });
+  assert.deepEqual(await tick(key), ['1']);
 });
 
 test('a job that releases its key is done only if it has finished', async (t) => {
@@ -73,19 +99,6 @@ test('a job that releases its key is done only if it has finished', async (t) =>
     await owner.release();
   });
   assert.deepEqual(await tick(key), ['1']);
-});
-
-if (file) test("an application's connection whose library lacks steps marks no job", async (t) => {
-  const mine = session(t), db = await open(t), key = newKey();
-  const query = (text, values) => db.prepare(text.replace('fence_step', 'absent')).all(values);
-  await assert.rejects(mine.once('app', key, 1, (owner) => {
-    try {
-      owner.assertOn(db.exec('BEGIN IMMEDIATE') && query);
-    } finally {
-      db.exec('ROLLBACK');
-    }
-  }), /SetupError: this connection lacks Fence, or has an older one/);
-  assert.deepEqual(await tick(key), []);
 });
 
 test('transactions that were not awaited count if they end promptly', async (t) => {

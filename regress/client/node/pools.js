@@ -10,6 +10,8 @@ const { Owner, Refused, Session } = require('fencedb');
 const { ask, claim, column, insert, newKey, notes, own, session, takeOver, tick, until } =
   require('./place');
 
+const NOT_DONE = /is not done, because/;
+
 /** A pool whose end waits for every client, so that a test hangs if one is not returned. */
 function poolOf(t, max = 1) {
   const pool = new Pool({ max });
@@ -42,21 +44,23 @@ test('every statement and transaction asserts the key', async (t) => {
   await assert.rejects(pool.connect(), (error) => error === owner.loss);
 });
 
-test('a COMMIT that stores nothing is an error, and the tick is not done', async (t) => {
-  const mine = session(t), plain = poolOf(t), key = newKey();
+test('a COMMIT that stores nothing is an error, which a job may catch', async (t) => {
+  const mine = session(t), plain = poolOf(t);
   for (const [statement, message] of [['SELECT 1/0', /ignored error/],
     ['SELECT 1; ROLLBACK', /ended early/], [null]]) {
-    let client;
-    await assert.rejects(mine.once('app', key, 1, async (owner) => {
-      client = await owner.wrap(plain).connect();
+    const key = newKey();
+    await mine.once('app', key, 1, async (owner) => {
+      const client = await owner.wrap(plain).connect();
       await client.query('BEGIN');
       await insert(client, key, 'lost');
-      if (!statement) return;
-      await client.query(statement).catch(() => {});
-      await assert.rejects(client.query('COMMIT'), message);
-    }).finally(() => client.release()), statement ? /not done.*rolled back/ : /not done.*open/);
+      if (statement) {
+        await client.query(statement).catch(() => {});
+        await assert.rejects(client.query('COMMIT'), message);
+      }
+      client.release();
+    });
+    assert.deepEqual([await notes(key), await tick(key)], [[], ['1']]);
   }
-  assert.deepEqual([await notes(key), await tick(key)], [[], []]);
 });
 
 test('a tick is not done while a transaction is open, even one that has finished', async (t) => {
@@ -69,13 +73,14 @@ test('a tick is not done while a transaction is open, even one that has finished
     return client;
   };
   for (const job of [
-    async (owner, pool) => { await begin(pool); await begin(pool); },
+    (owner, pool) => begin(pool),
+    (owner, pool) => { insert(pool, key, 'not awaited').catch(() => {}); },
     async (owner, pool) => { await begin(pool); await pool.query('SELECT 1'); },
     async (owner, pool) => owner.assertOn(await begin(pool)),
     async (owner, pool) => owner.finish(await begin(pool)),
   ]) {
     await assert.rejects(mine.once('app', key, 1, (owner) => job(owner, owner.wrap(plain)))
-      .finally(() => clients.splice(0).forEach((client) => client.release())), /tick is not done/);
+      .finally(() => clients.splice(0).forEach((client) => client.release())), NOT_DONE);
   }
   assert.deepEqual([await notes(key), await tick(key)], [[], []]);
 });
@@ -89,16 +94,15 @@ test('finish outside a wrapped transaction leaves the tick open, if caught too',
       await insert(client, key, newKey());
       await assert.rejects(async () => owner.finish(handle(pool, client)), problem);
       client.release();
-    }), /tick is not done/);
+    }), NOT_DONE);
   }
   assert.deepEqual(await tick(key), []);
 });
 
-test('a job fails if its pool cannot connect, and not by an empty transaction', async (t) => {
-  const mine = session(t), key = newKey();
-  await assert.rejects(mine.once('app', key, 1, (owner) =>
-    owner.wrap(new Pool({ database: 'missing' })).query('SELECT 1').catch(() => {})), /not done/);
-  await mine.once('app', key, 1, (owner) => drizzle(owner.wrap(poolOf(t))).transaction(() => {}));
+test('a job is done although its wrapped pool cannot connect', async (t) => {
+  const key = newKey();
+  await session(t).once('app', key, 1, (owner) =>
+    assert.rejects(owner.wrap(new Pool({ database: 'missing' })).query('SELECT 1'), /missing/));
   assert.deepEqual(await tick(key), ['1']);
 });
 

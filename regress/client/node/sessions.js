@@ -183,21 +183,18 @@ test('the same key inside its own block is an error, and from outside it waits',
   assert.deepEqual((await Promise.all(turns)).sort(), [1n, 2n, 3n]);
 });
 
-test('the bare assertion fences, and marks no tick without finish', async (t) => {
+test('the bare assertion fences a job, with or without finish', async (t) => {
   const mine = session(t), knex = knexOf(t), key = newKey();
-  const job = async (owner, trx, finish) => {
+  const write = async (owner, trx, text) => {
     assert.ok(!(inspect(owner.assertion) + JSON.stringify(owner.assertion)).includes(owner.writer));
     await trx.raw(owner.assertion.sql, owner.assertion.values);
-    await trx('note').insert({ key, text: 'done' });
-    if (finish) await owner.finish(trx);
+    await trx('note').insert({ key, text });
   };
-  const outer = (finish) => knex.transaction((trx) =>
-    mine.once('app', key, 1, (owner) => job(owner, trx, finish)));
-  await assert.rejects(outer(false), /tick is not done.*call owner.finish/);
-  assert.deepEqual([await notes(key), await tick(key)], [[], []]);
-  await until(async () => !await isHeld(key));
-  await outer(true);
-  assert.deepEqual([await notes(key), await tick(key)], [['done'], ['1']]);
+  await mine.once('app', key, 1, (owner) => knex.transaction((trx) => write(owner, trx, 'inner')));
+  assert.deepEqual(await tick(key), ['1']);
+  await knex.transaction((trx) =>
+    mine.once('app', key, 2, (owner) => write(owner, trx, 'outer').then(() => owner.finish(trx))));
+  assert.deepEqual([await notes(key), await tick(key)], [['inner', 'outer'], ['2']]);
 });
 
 test("Drizzle runs the assertion, and on SQLite's synchronous transactions finish", async (t) => {

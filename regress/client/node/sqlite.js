@@ -37,7 +37,10 @@ test('a connection that a pool keeps is left as it was', async (t) => {
   for (const key of 'ab') await Owner.run(() => db, 'app', key, (owner) => owner.append('x'));
   await Owner.run(() => db, 'app', 'c', { lease: 100, maxHold: 1 },
     (owner) => assert.rejects(owner.transaction(() => owner.waitForLoss())));
+  await Owner.run(() => db, 'app', 'd',
+    (owner) => assert.rejects(owner.transaction(() => Promise.reject(new Error('rolled back')))));
   assert.deepEqual([db.pragma('busy_timeout', { simple: true }), db.inTransaction], [1234, false]);
+  db.exec('CREATE TABLE still_commits(n)');
 });
 
 // The holder is in this process, so a call that blocked would never see the lock released.

@@ -79,7 +79,7 @@ for (const pipeline of [false, true]) {
     await mine.close();
     assertSecret(recorded(), ['oplog_metadata_upsert', 'fence_renew', 'fence_assert',
       'fenced_append', 'fenced_put', 'fenced_drop_prefix', 'fence_check', 'fence_campaign',
-      'fence_resign', 'fence_release', 'fence_once', 'fence_step', 'fence_finish']);
+      'fence_resign', 'fence_release', 'fence_once', 'fence_finish']);
     assert.ok(recorded().includes(`["app","${key}","1","(writer)"]`));  // the rest is of use
   });
 }
@@ -131,7 +131,7 @@ for (const [name, form] of Object.entries(FORMS)) {
       assert.equal(error.code, 'ZF003');
       trace.getActiveSpan().recordException(error);
     }));
-    assertSecret(recorded(), ['fence_step', 'fence_finish', 'fence_assert']);
+    assertSecret(recorded(), ['fence_finish', 'fence_assert']);
   });
 }
 
@@ -172,6 +172,6 @@ for (const pipeline of [false, true]) {
       await insert(pool, key, 'd').catch((error) => trace.getActiveSpan().recordException(error));
     }), { code: 'ZF003' }));
     assert.deepEqual(await notes(key), ['a', 'b', 'c']);
-    assertSecret(recorded(), ['fence_step', 'fence_assert']);
+    assertSecret(recorded(), ['fence_assert']);
   });
 }

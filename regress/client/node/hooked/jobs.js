@@ -1,16 +1,13 @@
 'use strict';
 // The verdict on a hooked job, where the shared cases cannot express what a Node program does.
 const assert = require('node:assert/strict');
-const { Readable } = require('node:stream');
-const { pipeline } = require('node:stream/promises');
 const { beforeEach, test } = require('node:test');
 const { setTimeout: sleep } = require('node:timers/promises');
-const { Refused, followOwner } = require('fencedb');
+const { Refused, followOwner, prismaExtension } = require('fencedb');
 const pg = require('pg');
-const copy = require('pg-copy-streams');
 const Cursor = require('pg-cursor');
 const { ask, newKey, proxy, session, tick, until } = require('../place');
-const { libraries } = require('./libraries');
+const { libraries, plainPrisma } = require('./libraries');
 
 const { PGHOST: host, PGPORT, PGUSER: user, PGDATABASE: database } = process.env;
 const where = { host, port: Number(PGPORT), user, database };
@@ -105,117 +102,140 @@ test('queries that go on until the deadline leave the job due', async (t) => {
   assert.match(await loop, /^Refused/);
 });
 
-/** Each follows a committed write of the job. */
-const NEVER_FORGIVEN = {
-  'a released client': [/released or closed/, async ({ pool }) =>
+const KILL = 'SELECT pg_terminate_backend(pg_backend_pid())';
+
+/** What the work does before it returns, and the SQLSTATE of the warning, if there is one. */
+const DONE = {
+  'a released client': [async ({ pool }) =>
     (await begin(await pool.connect(), insert(2))).release()],
-  'a discarded client': [/released or closed/, async ({ pool }) =>
+  'a discarded client': [async ({ pool }) =>
     (await begin(await pool.connect(), insert(2))).release(true)],
-  'a closed client': [/released or closed/, async ({ client }) =>
-    (await begin(client, insert(2))).end()],
-  'a client that is released after an error was undone': [/released or closed/, async ({ pool }) =>
-    (await begin(await pool.connect(), insert(2), 'SAVEPOINT s', FAIL, 'ROLLBACK TO s')).release()],
-  'a transaction that is left open': [/still open/, ({ client }) => begin(client, insert(2))],
-  'a failure of transaction': [/last transaction .* owner.finish/, ({ owner }) =>
+  'a client whose end is not awaited': [async ({ client }) => {
+    (await begin(client, insert(2))).end();
+  }],
+  'a failure of transaction': [({ owner }) =>
     owner.transaction((db) => db.query(FAIL)).catch(ignore)],
-  'a failure of wrap': [/last transaction .* owner.finish/, ({ owner }) =>
-    owner.wrap(new pg.Pool({ database: 'missing' })).query(FAIL).catch(ignore)],
-  'a rollback after assertOn': [/last transaction .* owner.finish/, async ({ owner, client }) => {
+  'a rollback after assertOn': [async ({ owner, client }) => {
     await owner.assertOn(await begin(client));
     await client.query('ROLLBACK');
   }],
-  'a rollback after finish': [/given to finish/, async ({ owner, client }) => {
+  'a broken connection': [async ({ pool }) =>
+    (await begin(await pool.connect(), insert(2), KILL)).release(true), '57P01'],
+  'an aborted transaction that is released': [async ({ pool }) =>
+    (await begin(await pool.connect(), insert(2), FAIL)).release(), '22012'],
+  'an open transaction whose first statement has failed': [({ client }) =>
+    begin(client, FAIL), '22012'],
+  'a pool that cannot connect': [({ t }) =>
+    hookedPool(t, { database: 'missing' }).query(insert(2)).catch(ignore), '3D000'],
+};
+
+for (const [name, [work, code]] of Object.entries(DONE)) {
+  test(`a job is done despite ${name}`, async (t) => {
+    const pool = hookedPool(t), client = await hookedClient(t), { logged, run } = jobs(t);
+    assert.equal(await run((owner) => work({ t, owner, pool, client })), 'done');
+    assert.deepEqual(logged.join().match(/(?<=statement failed with )\w+/g), code ? [code] : null);
+    await stored();
+  });
+}
+
+/** The reason in the job's error, and what the work does before it returns. */
+const DUE = {
+  'a transaction that is left open': [/still open/, ({ client }) => begin(client, insert(2))],
+  'an aborted transaction that is left open': [/aborted/, ({ client }) =>
+    begin(client, insert(2), FAIL)],
+  'two transactions that outlast it': [/still open/, ({ outers }) =>
+    Promise.all(outers.map((outer, n) => outer.query(insert(n))))],
+  'a transaction of wrap that is left open': [/still open/, async ({ t, owner }) => {
+    const plain = new pg.Pool(), client = await begin(await owner.wrap(plain).connect(), insert(2));
+    t.after(() => plain.end(client.release()));
+  }],
+  'a rollback after finish': [/finish has failed/, async ({ owner, client }) => {
     await owner.finish(await begin(client));
     await client.query('ROLLBACK');
   }],
+  'a cursor that writes in autocommit': [/the hook has caused: .* a cursor/, ({ client }) =>
+    client.query(new Cursor(`${insert(2)} RETURNING n`)).read(1).catch(ignore)],
 };
 
-for (const [name, [reason, fail]] of Object.entries(NEVER_FORGIVEN)) {
-  test(`an earlier write does not make up for ${name}`, async (t) => {
+for (const [name, [reason, work]] of Object.entries(DUE)) {
+  test(`a job stays due after ${name}`, async (t) => {
     const pool = hookedPool(t), client = await hookedClient(t);
+    const outers = [await begin(await hookedClient(t)), await begin(await hookedClient(t))];
     assert.match(await jobs(t).run(async (owner) => {
-      await pool.query(insert(1));
-      await pool.query(FAIL).catch(ignore);
-      await fail({ owner, pool, client });
-      await pool.query('SELECT 1');
+      await work({ t, owner, client, outers });
+      await pool.query(insert(9));
     }), reason);
   });
 }
 
-test('a later write makes up for a released client', async (t) => {
-  const pool = hookedPool(t, { max: 1 });
-  assert.equal(await jobs(t).run(async () => {
-    (await begin(await pool.connect(), insert(1))).release();
-    await pool.query(insert(2));
+test('a committed finish decides, whatever the work does next', async (t) => {
+  const client = await hookedClient(t), outer = await begin(await hookedClient(t));
+  const { logged, run } = jobs(t);
+  assert.equal(await run(async (owner) => {
+    await owner.transaction((db) => owner.finish(db));
+    await client.query('VACUUM note').catch(ignore);
+    await outer.query(insert(1));
+    await outer.query(FAIL).catch(ignore);
   }), 'done');
+  assert.deepEqual(logged, []);
 });
 
-const KILL = 'SELECT pg_terminate_backend(pg_backend_pid())';
-const FORGIVEN = {
-  'a broken connection': ['57P01', async ({ pool }) =>
-    (await begin(await pool.connect(), insert(2), KILL)).release(true)],
-  'an aborted transaction that is left open': ['22012', ({ client }) =>
-    begin(client, insert(2), FAIL, insert(3))],
-  'an aborted transaction that is released': ['22012', async ({ pool }) =>
-    (await begin(await pool.connect(), insert(2), FAIL)).release()],
-  'an aborted transaction that began before the job': ['22012', ({ outer }) =>
-    outer.query(FAIL).catch(ignore)],
-  'a pool that cannot connect': ['3D000', ({ t }) =>
-    hookedPool(t, { database: 'missing' }).query(insert(2)).catch(ignore)],
+test("a job stays due if it catches the hook's refusal of an unhooked Prisma", async (t) => {
+  const db = plainPrisma(where).$extends(prismaExtension);
+  t.after(() => db.$disconnect());
+  assert.match(await jobs(t).run(() => db.note.count().catch(ignore)),
+    /the hook has caused: .* does not use a hooked pool/);
+});
+
+/** Without the hook. Each calls `work` with a transaction's handle, and a way to fail in it. */
+const UNHOOKED = {
+  knex(t, work) {
+    const knex = require('knex')({ client: 'pg', connection: where });
+    t.after(() => knex.destroy());
+    return knex.transaction((tx) => work(tx, () => tx.raw(FAIL)));
+  },
+  kysely(t, work) {
+    const { Kysely, PostgresDialect, sql } = require('kysely');
+    const db = new Kysely({ dialect: new PostgresDialect({ pool: new pg.Pool() }) });
+    t.after(() => db.destroy());
+    return db.transaction().execute((tx) => work(tx, () => sql.raw(FAIL).execute(tx)));
+  },
+  prisma(t, work) {
+    const db = plainPrisma(where);
+    t.after(() => db.$disconnect());
+    return db.$transaction((tx) => work((text, values) => tx.$queryRawUnsafe(text, ...values),
+      () => tx.$queryRawUnsafe(FAIL)));
+  },
 };
 
-for (const [name, [code, fail]] of Object.entries(FORGIVEN)) {
-  test(`only a committed write makes up for ${name}`, async (t) => {
-    for (const first of ['SELECT 1', insert(1)]) {
-      const pool = hookedPool(t), client = await hookedClient(t), { logged, run } = jobs(t);
-      const outer = await begin(await hookedClient(t));
-      const result = await run(async () => {
-        await pool.query(first);
-        await fail({ t, pool, client, outer });
-      });
-      const warnings = logged.filter((one) => one.startsWith('done-despite-failure'));
-      assert.match(`${result} ${warnings}`, RegExp(first === 'SELECT 1'
-        ? `not done, because .* with ${code}` : `^done [^,]*, although [^,]*${code}[^,]*$`));
-      await outer.query('ROLLBACK');
-    }
+for (const [name, transaction] of Object.entries(UNHOOKED)) {
+  test(`${name}: an error after assertOn keeps a job due only until its rollback`, async (t) => {
+    const { run } = jobs(t);
+    const spoil = async (owner, tx, fail) => {
+      await owner.assertOn(tx);
+      await fail();
+    };
+    assert.equal(await run((owner) =>
+      transaction(t, (tx, fail) => spoil(owner, tx, fail)).catch(ignore)), 'done');
+    let result;
+    await transaction(t, async (tx, fail) => {
+      result = await run((owner) => spoil(owner, tx, fail).catch(ignore));
+    }).catch(ignore);
+    assert.match(result, /is not done, because .* aborted/);
   });
 }
 
-test('a write forgives a later failure, however it was sent', async (t) => {
-  const client = await hookedClient(t), { run } = jobs(t);
-  const inTransaction = (send) => begin(client).then(send).then(() => client.query('COMMIT'));
-  for (const [isWrite, send] of [
-    [true, () => client.query(`SELECT set_config('app.user', '7', true); ${insert(1)}; SELECT 1`)],
-    [true, () => client.query('WITH two AS (SELECT 2) INSERT INTO note TABLE two')],
-    [true, () => new Promise((end) => client.query(new pg.Query(insert(3))).on('end', end))],
-    [true, () => inTransaction(() => client.query(new Cursor(`${insert(4)} RETURNING n`)).read(9))],
-    [true, () => client.query('MERGE INTO note USING (SELECT) s ON n=1 WHEN MATCHED THEN DELETE')],
-    [false, () => client.query(`${insert(2)} ON CONFLICT DO NOTHING`)],
-    [true, (owner) => owner.transaction((db) => db.query(insert(6)))],
-    [false, (owner) => owner.transaction((db) => db.query('TABLE note'))],
-    [true, () => inTransaction(() =>
-      pipeline(Readable.from(['5\n']), client.query(copy.from('COPY note FROM STDIN'))))],
-  ]) {
-    const result = await run((owner) => send(owner).then(() => client.query(FAIL).catch(ignore)));
-    assert.equal(result === 'done', isWrite, `${send}`);
-  }
-});
-
-test('a write that outlasts the job makes up for a failure, unless it is undone', async (t) => {
-  const pool = hookedPool(t), outer = await hookedClient(t), { keys, logged } = jobs(t);
-  for (const isUndone of [true, false]) {
-    const key = newKey();
-    await begin(outer);
-    await keys.once('app', key, 1, async () => {
-      for (const text of ['SAVEPOINT s', insert(1)]) await outer.query(text);
-      await pool.query(FAIL).catch(ignore);
-    });
-    assert.deepEqual(logged, []);
-    if (isUndone) await outer.query('ROLLBACK TO s');
-    await (isUndone ? assert.rejects(outer.query('COMMIT'), /not done/) : outer.query('COMMIT'));
-    assert.deepEqual(await tick(key), isUndone ? [] : ['1']);
-    assert.match(logged.splice(0).join('\n'), isUndone ? /^not-done: .*$/ : /^done-despite.*$/);
-  }
+test('the transaction that outlasts a job logs a caught error when it commits', async (t) => {
+  const pool = hookedPool(t), outer = await begin(await hookedClient(t));
+  const { keys, logged } = jobs(t), key = newKey();
+  await keys.once('app', key, 1, async () => {
+    await outer.query(insert(1));
+    await pool.query(FAIL).catch(ignore);
+  });
+  assert.deepEqual(logged, []);
+  await outer.query('COMMIT');
+  assert.deepEqual(await tick(key), ['1']);
+  assert.match(logged.join('\n'), /^done-despite-failure: .* 22012; .*$/);
 });
 
 test('a break of the transaction that outlasts a job is logged', async (t) => {
@@ -224,31 +244,6 @@ test('a break of the transaction that outlasts a job is logged', async (t) => {
   outer.connection.stream.destroy();
   await until(() => logged.length > 0);
   assert.match(logged.join('\n'), /^not-done: .* stays due, because.*$/);
-});
-
-test('a question to pg_locks travels with an autocommit statement', async (t) => {
-  const { port, order } = await proxy(t), pool = hookedPool(t, { port });
-  assert.equal(await jobs(t).run(async () => {
-    await pool.query('SELECT 1');
-    const before = await order('trips');
-    assert.deepEqual((await pool.query('SELECT add_note(1)')).rows, [{ add_note: 1 }]);
-    assert.equal(await order('trips') - before, 1);
-    await pool.query(FAIL).catch(ignore);
-  }), 'done');
-});
-
-test('a failure costs no further round trip once a write has committed', async (t) => {
-  const { port, order } = await proxy(t), pool = hookedPool(t, { port }), trips = [];
-  await jobs(t).run(async () => {
-    await pool.query(insert(1));
-    for (const text of ['SELECT 1', insert(2)]) {
-      const client = await begin(await pool.connect(), insert(3)), before = await order('trips');
-      await client.query('ROLLBACK').finally(() => client.release());
-      await pool.query(text);
-      trips.push(await order('trips') - before);
-    }
-  });
-  assert.deepEqual(trips, [2, 2]);
 });
 
 test('a job that leaves a read open is done after lost connections', async (t) => {

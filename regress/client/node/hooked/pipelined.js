@@ -132,29 +132,18 @@ test('a statement that a loss cuts is in doubt, unless the server has stopped it
   await stored();
 });
 
-test("a function's write makes up for a job's failure, and a read does not", async (t) => {
-  const client = await hookedClient(t), key = newKey();
-  const job = (last) => keys(t).once('app', key, 1, { wait: 0 }, async () => {
-    await assert.rejects(client.query('SELECT 1 / 0'), /by zero/);
-    await client.query(last);
-  });
-  await assert.rejects(job('SELECT 1'), /not done/);
-  await job('SELECT add_note(1)');
-  assert.deepEqual(await tick(key), ['1']);
-});
-
-test("a job's verdict can wait for a statement that it did not start", async (t) => {
+test('a job stays due while a statement is running that its work did not start', async (t) => {
   const client = await hookedClient(t), blocker = await open(t), key = newKey();
   const { promise, resolve } = Promise.withResolvers();
-  const sent = promise.then((owner) =>
-    owner.use(() => client.query('INSERT INTO note SELECT 1 FROM pg_advisory_xact_lock(1)')));
+  const refused = assert.rejects(promise.then((owner) => owner.use(() =>
+    client.query('INSERT INTO note SELECT 1 FROM pg_advisory_xact_lock(1)'))), Refused);
   await blocker.query('SELECT pg_advisory_lock(1)');
-  await keys(t).once('app', key, 1, async (owner) => {
+  await assert.rejects(keys(t).once('app', key, 1, async (owner) => {
     resolve(owner);
     await until(async () => (await ask('SELECT 1 FROM pg_locks WHERE NOT granted')).length > 0);
-  });
-  assert.deepEqual(await tick(key), []);
+  }), /is not done, because .* still open/);
   await blocker.query('SELECT pg_advisory_unlock(1)');
-  await sent;
-  assert.deepEqual(await tick(key), ['1']);
+  await refused;
+  assert.deepEqual(await tick(key), []);
+  await stored();
 });
