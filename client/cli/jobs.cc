@@ -5,6 +5,7 @@
 #include <tuple>
 
 #include "client/cli/views.h"
+#include "client/src/failure.h"
 
 namespace fence::cli {
 
@@ -114,6 +115,8 @@ Report job_sections(const Views& views, const Arguments& arguments, int64_t limi
                {{"namespace", "key", json ? "success_ms" : "last_success", "tick", "label",
                  "running_since", "failed", "warning"},
                 {}}};
+  // In JSON a tick is text too, because JavaScript's numbers cannot hold it.
+  const auto text_of = [&](int64_t tick) { return json ? std::to_string(tick) : tick_text(tick); };
   std::map<std::tuple<bool, bool, bool>, std::vector<Values>, std::greater<>> by_urgency;
   stored.each_row([&](const Values& values) {
     const Named job{stored, values};
@@ -125,9 +128,8 @@ Report job_sections(const Views& views, const Arguments& arguments, int64_t limi
     by_urgency[{failed, !job["owner_epoch"].is_null(), !warning.is_null()}].push_back(
         {job["namespace"], job["key"],
          json || !success_ms ? Value(success_ms) : iso_time(*success_ms),
-         tick ? Value(std::to_string(*tick)) : Value(),  // JavaScript's numbers cannot hold it
-         job["label"], json || since.is_null() ? since : whole_seconds(since.text()), failed,
-         warning});
+         tick ? Value(text_of(*tick)) : Value(), job["label"],
+         json || since.is_null() ? since : whole_seconds(since.text()), failed, warning});
   });
   for (auto& [urgency, rows] : by_urgency) {
     std::move(rows.begin(), rows.end(), std::back_inserter(jobs.result.rows));

@@ -23,6 +23,7 @@ struct ProcessGroup::Shared {
   std::atomic<int> start_error = 0;
   std::atomic<bool> has_own_session = false;
   std::atomic<int> stopped_by = 0;  // The session's leader reports a stop of the command here.
+  SuSessions su_sessions;
 };
 
 namespace {
@@ -38,9 +39,11 @@ std::atomic<Instant> impatient_from = Instant::max();
 const Doorbell* doorbell = nullptr;
 const Cancellation* waiting = nullptr;
 
+bool is_ending(int number) { return std::ranges::count(ending, number) > 0; }
+
 void note(int number) {
   const int saved = errno;
-  if (std::find(std::begin(ending), std::end(ending), number) != std::end(ending)) {
+  if (is_ending(number)) {
     last_ending = number;
   }
   pending[number] = true;
@@ -157,7 +160,12 @@ ProcessGroup::~ProcessGroup() {
 
 void ProcessGroup::watch(int lifeline) const {
   prctl(PR_SET_NAME, "lease-watchdog");  // so that `killall -9 fence` leaves it to do its work
+  Instant next_search;
   for (char nudges[256]; read(lifeline, nudges, sizeof nudges) != 0;) {
+    if (now() >= next_search) {
+      next_search = now() + Duration(1000);
+      processes();  // If the runner is killed, su dies before it can show which session it made.
+    }
     const Instant deadline = shared_->deadline;
     const pid_t group = shared_->group;
     if (group != 0 && now() >= deadline) {
@@ -165,16 +173,19 @@ void ProcessGroup::watch(int lifeline) const {
       break;
     }
     pollfd readable{lifeline, POLLIN, 0};
-    poll(&readable, 1, static_cast<int>(std::max(nap_until(deadline), Duration(1)).count()));
+    const Duration nap = std::max(left_until(std::min(deadline, next_search)), Duration(1));
+    poll(&readable, 1, static_cast<int>(nap.count()));
   }
   kill_all();
   _exit(0);
 }
 
 std::vector<Process> ProcessGroup::processes() const {
-  return shared_->group == 0
-             ? std::vector<Process>()
-             : processes_in(shared_->session, shared_->has_own_session ? 0 : shared_->runner);
+  if (shared_->group == 0) {
+    return {};
+  }
+  const pid_t ancestor = shared_->has_own_session ? 0 : shared_->runner;
+  return shared_->su_sessions.extend(processes_in(shared_->session, ancestor));
 }
 
 void ProcessGroup::signal_all(int number) const {
@@ -183,6 +194,7 @@ void ProcessGroup::signal_all(int number) const {
     groups.insert(one.group);
   }
   groups.erase(0);
+  shared_->su_sessions.keep();
   for (const pid_t group : groups) {
     kill(-group, number);
   }
@@ -375,6 +387,9 @@ void ProcessGroup::reap() {
       wants_terminal_ = false;
       pass_terminal(group_, getpgrp());
       status_ = WIFEXITED(how) ? WEXITSTATUS(how) : 128 + WTERMSIG(how);
+      if (WIFSIGNALED(how)) {
+        shared_->su_sessions.keep();  // The terminal's Ctrl-C does not pass through this process.
+      }
     } else if (child == shared_->session && WIFSTOPPED(how)) {
       kill(child, SIGCONT);  // A stopped leader would hide the command's end.
     }
@@ -385,6 +400,10 @@ void ProcessGroup::reap() {
 }
 
 void ProcessGroup::forward(int number) const {
+  if (is_ending(number)) {
+    processes();
+    shared_->su_sessions.keep();
+  }
   const bool is_request =
       number == SIGTERM || number == SIGHUP || number == SIGUSR1 || number == SIGUSR2;
   if (single_child_ && is_request && !status_) {

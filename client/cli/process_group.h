@@ -14,8 +14,8 @@
 
 namespace fence::cli {
 
-// "The group" is the command and all that it starts, apart from what moves to another session. A
-// process can have one. Failed system calls throw std::system_error.
+// "The group" is the command and all that it starts, apart from what moves to another session
+// other than by su or runuser. A process can have one. Failed system calls throw std::system_error.
 class ProcessGroup {
  public:
   // Forks the watchdog, a process that kills the group at the deadline or when this process dies.
@@ -48,7 +48,7 @@ class ProcessGroup {
   // Sleeps until supervise() has work, wake() is called, or `end`.
   static void wait(Instant end);
   static void wake();
-  // Those of the group that still run.
+  // Those of the group that still run. It also notes the sessions of su.
   std::vector<Process> processes() const;
   void signal_all(int number) const;
   // Those that supervise() has left running. If the command is among them, it has no status.

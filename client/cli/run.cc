@@ -145,7 +145,8 @@ std::vector<std::string> variables_of(const Owner& owner, const std::string& url
 }
 
 std::string reason_to_skip(const Arguments& arguments, const Plan& plan) {
-  const std::string tick = "for tick " + arguments.text("tick") + " or a later one";
+  const std::string tick =
+      "for tick " + tick_text(plan.schedule.tick.value_or(0)) + " or a later one";
   const std::string interval = "within " + arguments.text("min-interval");
   if (plan.schedule.tick && plan.schedule.min_interval) {
     return tick + ", or " + interval;
@@ -163,8 +164,8 @@ std::optional<Owner> await_turn(const Session& session, const Arguments& argumen
   bool overtaken = false;
   const auto on_overtaken = [&](int64_t stored) {
     overtaken = true;
-    reason = "for tick " + std::to_string(stored) + ", which is later than tick " +
-             arguments.text("tick");
+    reason = "for tick " + tick_text(stored) + ", which is later than tick " +
+             tick_text(plan.schedule.tick.value());
   };
   std::optional<Owner> owner;
   try {

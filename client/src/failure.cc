@@ -3,6 +3,7 @@
 #include <sqlite3.h>
 
 #include <algorithm>
+#include <ctime>
 
 #include "client/src/json.h"
 #include "core/base/escape.h"
@@ -172,6 +173,19 @@ std::string in_quotes(std::string_view text) { return written_by(put_quoted, tex
 
 std::string name_of(const std::string& ns, const std::string& key) {
   return in_quotes(key) + " of namespace " + in_quotes(ns);
+}
+
+std::string tick_text(int64_t tick) {
+  constexpr int64_t seconds_a_day = 86'400;
+  constexpr int64_t least_unix_time = 1'000'000'000;  // a lower tick is probably a counter
+  constexpr int64_t year_10000 = 253'402'300'800;
+  char date[sizeof " (YYYY-MM-DD)"] = "";
+  if (tick >= least_unix_time && tick < year_10000 && tick % seconds_a_day == 0) {
+    const std::time_t midnight = tick;
+    std::tm parts{};
+    std::strftime(date, sizeof date, " (%F)", gmtime_r(&midnight, &parts));
+  }
+  return std::to_string(tick) + date;
 }
 
 Error local_error(Code code, const std::string& message) {

@@ -25,6 +25,8 @@ Error connection_error(const std::string& state, const std::string& message);
 std::string escaped(std::string_view text);
 std::string in_quotes(std::string_view text);
 std::string name_of(const std::string& ns, const std::string& key);
+// A job's tick, with its date if it looks like one: 1799452800 (2027-01-09).
+std::string tick_text(int64_t tick);
 
 // What the database would say with that code, said without asking it.
 Error local_error(Code code, const std::string& message);

@@ -5,7 +5,8 @@ from pathlib import Path
 
 import pytest
 import variant
-from client.command import FENCE, LEASE, LOOP, await_waiters, fence_run, started, status_of
+from client.command import (FENCE, LEASE, LOOP, answer, await_waiters, fence, fence_run, started,
+                            status_of)
 from databases import one
 from log_file import new_writer
 from places import AND_SQL_EDITION, NOT_ON_SQLITE, ON_SQLITE
@@ -84,6 +85,17 @@ def test_a_late_retry_does_not_displace_the_next_period(database):
 
 
 @ON_SQLITE
+@pytest.mark.usefixtures("run")
+def test_a_tick_that_is_a_midnight_has_its_date_except_in_json():
+    dated = "1767225600 (2026-01-01)"
+    assert runs("--tick 2026-01-01")
+    assert f"for tick {dated} or a later one" in fence_run("run n k --tick 1767225600 -- false")
+    assert f"for tick {dated}, which is later than tick 1767139200 (2025-12-31)" in fence_run(
+        "run n k --tick 2025-12-31 -- false")
+    assert dated in fence("status") and answer("status")["jobs"][0]["tick"] == "1767225600"
+
+
+@ON_SQLITE
 def test_the_status_and_message_of_a_skip(run):
     fence_run("run n k --tick 7 --min-interval 1h -- true")
     for flags, reason in [("--tick 7", "for tick 7 or a later one"), ("-m 1h", "within 1h"),
@@ -92,7 +104,7 @@ def test_the_status_and_message_of_a_skip(run):
         assert fence_run(f"run n k {flags} -- false") == (
             f"fence: skipped: the command has already succeeded {reason}\n")
     assert fence_run("run n k --tick 001 --skip-status 75 -- false", status=75).endswith(
-        "for tick 7, which is later than tick 001\n")
+        "for tick 7, which is later than tick 1\n")
     started(run(LOOP))
     for flags in "--tick 7", "--no-wait", "--wait 20ms", "--tick 8 --no-wait":
         assert fence_run(f"run n k {flags} --skip-status 75 -- true", status=75) == ""
