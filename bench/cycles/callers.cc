@@ -162,7 +162,7 @@ int main(int count, char** arguments) try {
   fence::SessionOptions options;
   options.label = "cycler";
   const fence::Session session(fence::Database::open(arguments[1], fence::Fencing::required),
-                               options);
+                               options, std::nullopt, 9);
   Pool pool(arguments[1]);
   for (std::string line; std::getline(std::cin, line);) {
     const bool waits = !line.starts_with("background");

@@ -7,7 +7,7 @@ inline namespace client {
 
 namespace {
 
-constexpr size_t kept_on_postgresql = 3;  // one for calls, and two further ones
+constexpr size_t kept_on_postgresql = 1;
 constexpr size_t kept_on_sqlite = 8;
 
 }  // namespace

@@ -18,7 +18,7 @@ class IdleConnections {
 
   // Returns the newest sound one, so that the surplus of a burst stays idle. Null if there is none.
   std::unique_ptr<Connection> take();
-  // Ignores null. On PostgreSQL, all but three are closed after idle_limit.
+  // Ignores null. On PostgreSQL, all but one are closed after idle_limit.
   void add(std::unique_ptr<Connection> connection);
   // After one connection has failed: the others lead to the same server, and would each fail once.
   void drop();

@@ -65,9 +65,6 @@ class Pool::OpenTransaction final : public Transaction {
       begin.push_back(pool->on_primary({identify_transaction, {}}));
     }
     const std::vector<Result> begun = loan_.run(begin, Effect::none);
-    if (terms.on_asserted) {
-      terms.on_asserted(begun.at(1).value());
-    }
     if (watch) {
       const Values& identity = begun.back().rows.at(0);
       loan_.watched = {identity[0].text(), identity[1].text()};

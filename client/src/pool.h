@@ -31,8 +31,6 @@ struct Terms {
   // Where the connection is kept before and after the call, instead of in the pool. It is left
   // empty if the connection fails.
   std::unique_ptr<Connection>* reserved = nullptr;
-  // In transact(): is given the answer to the assertion.
-  std::function<void(const Value&)> on_asserted = nullptr;
   Logger log = nullptr;                                    // see Connection
   Breaker* breaker = nullptr;                              // of transact()
   std::optional<Duration> connect_timeout = std::nullopt;  // instead of timeout

@@ -1,4 +1,4 @@
-// Scheduled jobs: what the situations (regress/client/scenes) cannot reach through an actor.
+// Scheduled jobs: what the scenes (regress/client/scenes) cannot reach through an actor.
 #include "regress/client/scene.h"
 
 namespace fence::test {
@@ -31,21 +31,38 @@ TEST_P(Jobs, TickIsDoneOnlyIfTheJobSucceeds) {
     }));
     owner.transact(nothing);
   };
-  const auto roll_back = [](Owner& owner) {
-    owner.transact(nothing);
-    OUTCOME(owner.log().transact(fail));
-  };
   EXPECT_EQ(OUTCOME(session.once("n", "k", -5, roll_finish_back)), "programming");
-  EXPECT_EQ(OUTCOME(session.once("n", "k", -5, roll_back)), "programming");
   EXPECT_EQ(OUTCOME(session.once("n", "k", -5, [](Owner& owner) { owner.log().close(); })),
             "refused");
-  EXPECT_TRUE(session.once("n", "k", -5, [](Owner& owner) { owner.transact(nothing); }));
+  EXPECT_TRUE(session.once("n", "k", -5, [](Owner& owner) { OUTCOME(owner.transact(fail)); }));
   EXPECT_FALSE(session.once("n", "k", -5, succeed));
   EXPECT_TRUE(session.once("n", "k", 2, [](Owner& owner) {
     owner.finish();
     owner.release();
   }));
   EXPECT_EQ(session.acquire("n", "k").log().get("fence.tick"), "2");
+}
+
+TEST_P(Jobs, FinishDecidesAlthoughATransactionIsLeftOpen) {
+  const Session session = open(admin);
+  for (const bool commits : {false, true}) {
+    Barrier inside;
+    std::future<std::string> left_open;
+    const auto job = [&](Owner& owner) {
+      OUTCOME(owner.transact([&](Transaction& transaction) {
+        owner.finish(transaction);
+        commits ? nothing(transaction) : fail(transaction);
+      }));
+      left_open = meanwhile([&, log = owner.log()] {
+        log.transact([&](Transaction& /*transaction*/) { inside.pass(); });
+      });
+      AWAIT(inside.reached);
+    };
+    EXPECT_EQ(OUTCOME(session.once("n", "k", 1, job)), commits ? "ok" : "programming");
+    inside.open = true;
+    EXPECT_NE(left_open.get(), "ok");
+  }
+  EXPECT_FALSE(session.once("n", "k", 1, succeed));
 }
 
 TEST_P(Jobs, WaiterDoesNotRepeatARunThatOutlastsTheInterval) {
@@ -93,6 +110,14 @@ TEST(Tick, IsWholeUnixSecondsRoundedDown) {
   EXPECT_EQ(tick_of(std::chrono::system_clock::time_point(-100ms)), -1);
 }
 
+TEST(Tick, HasADateIfItIsAMidnightUpToTheYear9999) {
+  EXPECT_EQ(tick_text(1'000'080'000), "1000080000 (2001-09-10)");
+  EXPECT_EQ(tick_text(253'402'214'400), "253402214400 (9999-12-31)");
+  for (const int64_t tick : {999'993'600L, 1'000'080'001L, 253'402'300'800L, -86'400L}) {
+    EXPECT_EQ(tick_text(tick), std::to_string(tick));
+  }
+}
+
 TEST_P(Jobs, BadArgumentsAreRejected) {
   const Session session = open(admin);
   EXPECT_EQ(OUTCOME(session.once("n", "k", Schedule(), succeed)), "programming ZF010");
@@ -120,16 +145,6 @@ TEST_P(CutOffJobs, MarkWhoseReplyIsLostCountsAfterALoss) {
   });
   EXPECT_TRUE(session.once("n", "k", 1, succeed));
   EXPECT_EQ(sent.count("fence_finish"), 2);
-}
-
-TEST_P(CutOffJobs, FailedBeginCountsAsAFailedTransaction) {
-  const Session session = open(watched({}, through(proxy)));
-  const auto job = [&](Owner& owner) {
-    owner.transact(nothing);
-    proxy.order("cut-before fence_step");
-    EXPECT_EQ(OUTCOME(owner.transact(nothing)), "connection");
-  };
-  EXPECT_EQ(OUTCOME(session.once("n", "k", 1, job)), "programming");
 }
 
 }  // namespace

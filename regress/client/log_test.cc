@@ -68,6 +68,28 @@ TEST_P(Logs, ReplayHoldsFewLargeEntries) {
   EXPECT_EQ(replayed, "x");
 }
 
+TEST_P(Logs, NoReadSkipsTrimmedEntries) {
+  for (int idx = 1; idx <= 1003; ++idx) {
+    log.add("entry");
+  }
+  log.commit();
+  const auto trim_through = [&](int64_t idx) {
+    return [&, idx](const Entry& entry) { entry.idx == 1000 ? log.drop_prefix(idx) : 0; };
+  };
+  EXPECT_EQ(OUTCOME(replay_log(admin, "n", "k", trim_through(1001))), "database");
+  EXPECT_EQ(OUTCOME(read_log(admin, "n", "k", 1001)), "database");
+  EXPECT_EQ(OUTCOME(log.read(1001)), "database");
+  EXPECT_EQ(read_log(admin, "n", "k").size(), 2U);
+  EXPECT_EQ(read_log(admin, "n", "k", 1004).size(), 0U);
+  const int questions = sent.count("oplog_trimmed");
+  EXPECT_EQ(log.read().size() + log.read(1002).size() + log.read(1004).size(), 4U);
+  EXPECT_EQ(sent.count("oplog_trimmed"), questions);
+
+  const auto trim_all = [&](const Entry& /*entry*/) { log.drop_prefix(1003); };
+  EXPECT_EQ(OUTCOME(replay_log(admin, "n", "k", trim_all, 0, 1002)), "ok") << "it needs no more";
+  EXPECT_EQ(log.append("still open").idx(), 1004);
+}
+
 TEST_P(Logs, Values) {
   log.put("cursor", "");
   EXPECT_EQ(log.get("cursor"), "");

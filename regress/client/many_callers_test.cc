@@ -29,7 +29,7 @@ TEST_P(ManyCallers, LimitMustLeaveAConnectionForTransactions) {
 }
 
 TEST_P(ManyCallers, ReleaseDoesNotOvertakeACallOfItsOwner) {
-  const Session session = open();
+  const Session session = open(9);
   Owner owner = session.acquire("n", "k");
   Barrier slow;
   when(Trace::sending, "fenced_append_many", [&] { slow.pass(); });
@@ -47,7 +47,7 @@ TEST_P(ManyCallers, ReleaseDoesNotOvertakeACallOfItsOwner) {
 }
 
 TEST_P(ManyCallers, RenewalsReconnectWhileAFurtherLoginHangs) {
-  const Session session = open({}, 6s);
+  const Session session = open(9, 6s);
   const Owner owner = session.acquire("n", "k");
   Barrier slow;
   when(Trace::sending, "fence_campaign", [&] { slow.pass(); });
@@ -91,7 +91,7 @@ TEST_P(ManyCallers, RenewalsThatCannotLogInTakeABusyConnection) {
 }
 
 TEST_P(ManyCallers, OnlyOneCallConnectsInAnOutage) {
-  const Session session = open();
+  const Session session = open(9);
   const Owner owner = session.acquire("n", "k");
   proxy.order("cut");
   const int before = proxy.order("count in_every_login");

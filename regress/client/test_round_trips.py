@@ -200,10 +200,10 @@ async def test_a_task_that_is_cancelled_in_the_first_round_trip_leaves_nothing_b
 
 @pytest.mark.parametrize("route, engine", [("direct", "postgresql")])
 @pytest.mark.parametrize("client", ["python", "node"])
-def test_a_job_is_done_although_its_first_step_got_no_reply(stage, client):
+def test_a_job_is_done_although_its_first_assertion_got_no_reply(stage, client):
     port, proxy = stage.proxy()
     actor = stage.actor(lease=60000, client=client, port=port)
-    proxy("cut-after fence_step")
+    proxy("cut-after fence_assert")
 
     assert [actor.ask("job k 7 - 0 own[ insert:o ]") for _ in "12"] == ["ran", "skipped"]
     assert (proxy("unspent"), stage.notes()) == (0, ["7"])

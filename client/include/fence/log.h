@@ -100,11 +100,13 @@ class Log {
 
   // All entries from an idx on, or the first max of them, ascending: the committed ones, then the
   // buffered ones. Reading committed ones also asks who owns the key, and may latch. What is
-  // buffered stays readable after the latch. DatabaseError if the committed ones end before
-  // last_idx(), unless that entry was trimmed.
+  // buffered stays readable after the latch. A from_idx of 0 reads whatever remains.
+  // DatabaseError, which does not latch, if the log is trimmed through a from_idx above 0, or if
+  // the committed ones end before last_idx() although that entry was not trimmed.
   std::vector<Entry> read(int64_t from_idx = 0, size_t max = SIZE_MAX) const;
   // Calls visit for each entry from an idx on, as read() gives them. It fetches about 4 MiB at a
   // time, whatever the entries' sizes. No statement is open during visit, which may throw to stop.
+  // DatabaseError also if a trim overtakes it.
   void replay(const Visit& visit, int64_t from_idx = 0) const;
 
   // Database::transact with the key asserted: for rows of protected tables. Buffered entries are no
@@ -133,7 +135,8 @@ class Log {
   std::shared_ptr<LogState> state_;
 };
 
-// Committed entries as Log::read gives them, for anybody: claims nothing, takes no lock.
+// Committed entries as Log::read gives them, for anybody: claims nothing, takes no lock. If no
+// entry has a from_idx above 0, it asks in a second round trip whether the log is trimmed that far.
 std::vector<Entry> read_log(const Database& database, const std::string& ns, const std::string& key,
                             int64_t from_idx = 0, size_t max = SIZE_MAX);
 // Log::replay for anybody, through to_idx. Each page is read from a snapshot of its own.

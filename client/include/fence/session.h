@@ -118,9 +118,8 @@ inline int64_t tick_of(std::chrono::system_clock::time_point time) {
 // connection only renews, with one statement for all keys that are due. The other makes the short
 // calls: campaigns, appends and releases. Owner::transact borrows a connection of the Database.
 //
-// On PostgreSQL, the calls of several threads run at the same time. While calls wait, the session
-// opens up to seven further connections in the background. If such a login fails, the calls share
-// the connections that are open.
+// The calls of several threads take turns on that one connection. If many threads share a session
+// on PostgreSQL, pass max_connections, so that their calls run at the same time.
 class Session {
  public:
   // Opens the connection for renewals, unless the Database has never connected. Throws
@@ -132,10 +131,11 @@ class Session {
   // Duration::max(), means no limit. With a limit, any loss or release also ends the key's open
   // transact().
   Session(const Database& database, SessionOptions options, std::optional<Duration> max_stall);
-  // The same, with a limit on the PostgreSQL connections that the session uses at one time: for
-  // renewals, calls and Owner::transact together. It must be at least 3. None means up to nine, and
-  // one more for each open transaction. With a limit, transact() waits for a connection as long as
-  // its key is owned, and any loss or release ends the key's open transact(). SQLite ignores it.
+  // The same, with the most PostgreSQL connections that the session may use at one time: for
+  // renewals, calls and Owner::transact together. It must be at least 3. None means two, and one
+  // more for each open transaction. With a limit, the session opens further connections in the
+  // background while calls wait, transact() waits for a connection as long as its key is owned, and
+  // any loss or release ends the key's open transact(). SQLite ignores it.
   Session(const Database& database, SessionOptions options, std::optional<Duration> max_stall,
           std::optional<int> max_connections);
   Session(Session&&) noexcept = default;
@@ -172,10 +172,12 @@ class Session {
   // it ran. Other callers wait meanwhile, so a run that crashes is repeated.
   //
   // The tick is done when the transaction given to Owner::finish commits. Without that call it is
-  // done when the job returns, provided that the job's last transact() has committed.
+  // done when the job returns, whatever errors it has caught. So to have a run repeated, let its
+  // error leave the job.
   //
   // Throws what acquire() or the job throws, Refused if the key is lost before the tick is done,
-  // and ProgrammingError if the job returns although the tick cannot count as done.
+  // and ProgrammingError if the job returns although its finish() did not commit, or while
+  // another thread is still in its transact().
   bool once(const std::string& ns, const std::string& key, int64_t tick,
             const std::function<void(Owner&)>& job, const AcquireOptions& options = {}) const;
   // The same for a tick, a minimum interval or both. Throws ProgrammingError (ZF010) if the

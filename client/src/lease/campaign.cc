@@ -322,7 +322,7 @@ std::shared_ptr<OwnerState> Campaign::make_owner(int64_t epoch, int64_t last_idx
   const auto log = make_local<LogState>(session_->pool, ns_, key_, epoch, place().writer);
   log->set_acquired(last_idx, evicted, session_->channel);
   // Under max_connections, work that hangs must not keep its connection from other keys.
-  if (session_->max_stall != Duration::max() || session_->channel->further.counts_transactions) {
+  if (session_->max_stall != Duration::max() || session_->channel->further > 0) {
     log->end_transaction_at_latch();
   }
   place().undo = log->call("fence_release");

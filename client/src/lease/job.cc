@@ -8,6 +8,10 @@ inline namespace client {
 
 namespace {
 
+// The values of fence_finish's argument `steps`. With either, the call can be repeated.
+constexpr const char* mark_run = "";
+constexpr const char* only_ask = "failed";
+
 Statement finish_call(const OwnerState& owner, const std::optional<std::string>& steps) {
   return owner.log->call("fence_finish", {owner.run.value(), steps});
 }
@@ -34,17 +38,15 @@ void begin_finish(OwnerState* owner) {
   owner->finish_called = true;
 }
 
-// Marks the run as done if these steps have committed, and returns whether it is done.
-bool conclude(const OwnerState& owner, const std::string& steps) {
+// Marks the run as done unless the job has called finish(), and returns whether it is done.
+bool conclude(const OwnerState& owner) {
   bool may_be_done = owner.finish_called;
   const auto ask = [&] {
     if (!may_be_done) {
       owner.log->require_open();
     }
-    // With a failed step, the call writes nothing and only says whether the run is done.
-    const bool only_asks = owner.finish_called || owner.log->latch();
     try {
-      return finish_alone(owner, only_asks ? failed_step : steps);
+      return finish_alone(owner, owner.finish_called || owner.log->latch() ? only_ask : mark_run);
     } catch (const UnknownOutcome&) {
       may_be_done = true;
       throw;
@@ -88,7 +90,7 @@ void Campaign::report_skip(const OnOvertaken& on_overtaken, bool is_held) const 
   const bool is_overtaken = tick && done_tick_ > tick;
   std::string reason = "it is done";
   if (is_overtaken) {
-    reason = "the later tick " + std::to_string(done_tick_.value()) + " is done";
+    reason = "the later tick " + tick_text(done_tick_.value()) + " is done";
   } else if (schedule_.min_interval && (!tick || done_tick_ != tick)) {
     reason = "it last ran less than " + std::to_string(schedule_.min_interval->count()) + " ms ago";
   }
@@ -96,8 +98,8 @@ void Campaign::report_skip(const OnOvertaken& on_overtaken, bool is_held) const 
     reason += "; the caller itself holds the key, so this call could never run the job";
   }
   if (session_->logs_skips || is_held || (is_overtaken && !on_overtaken)) {
-    session_->log("skipped " + (tick ? "tick " + std::to_string(*tick) : "the run") +
-                  " of the key " + name_of(ns_, key_) + ", because " + reason);
+    session_->log("skipped " + (tick ? "tick " + tick_text(*tick) : "the run") + " of the key " +
+                  name_of(ns_, key_) + ", because " + reason);
   }
   if (is_overtaken && on_overtaken) {
     on_overtaken(done_tick_.value());
@@ -107,23 +109,23 @@ void Campaign::report_skip(const OnOvertaken& on_overtaken, bool is_held) const 
 void run_job(Owner* handle, const std::function<void(Owner&)>& job) {
   const std::shared_ptr<OwnerState> owner = Campaign::state_of(*handle);
   LogState* log = owner->log.get();
-  log->count_steps();
   job(*handle);
-  const std::optional<std::string> steps = log->steps();
-  if (!steps) {
-    // A release by this thread would wait for that transaction.
-    if (const std::optional<Release> release = owner->stop()) {
-      owner->session->release_later({*release});
+  if (log->is_transacting()) {
+    // The latch rolls that transaction back. A release by this thread would wait for it.
+    const std::optional<Release> release = owner->stop();
+    const std::shared_ptr<void> done(nullptr, [&](void* /*none*/) {
+      if (release) {
+        owner->session->release_later({*release});
+      }
+    });
+    if (!owner->finish_called || !conclude(*owner)) {
+      reject_run(*log, "its transaction is still open; hint: wait for the thread that runs it");
     }
-    reject_run(*log, "its transaction is still open; hint: wait for the thread that runs it");
-  }
-  if (!conclude(*owner, *steps)) {
+  } else if (!conclude(*owner)) {
     log->require_open();
-    reject_run(*log, owner->finish_called
-                         ? "finish() did not commit; hint: repeat the transaction, or let its "
-                           "error end the job"
-                         : "its last transaction did not commit; hint: repeat it, or call finish() "
-                           "in the transaction that decides whether the job is done");
+    reject_run(*log,
+               "finish() did not commit; hint: repeat the transaction, or let its error end the "
+               "job");
   }
 }
 
@@ -136,8 +138,8 @@ void Owner::finish(Transaction& transaction) const {
 
 void Owner::finish() const {
   const auto owner = usable(state_);
-  owner->log->require_open();
   begin_finish(owner.get());
+  owner->log->require_open();
   finish_alone(*owner, std::nullopt);
 }
 

@@ -145,7 +145,7 @@ bool SessionState::renew(const Owners& due) {
 Value SessionState::send_renewal(const Statement& statement) {
   const std::lock_guard lock(renewing_);
   Terms terms{std::min(renewal_deadline(options.lease), pool->options.timeout),
-              [this] { return is_closed(); }, &connection_, nullptr, channel->log};
+              [this] { return is_closed(); }, &connection_, channel->log};
   terms.renews = true;
   return pool->run_all({statement}, Effect::commits, terms).at(0).value();
 }

@@ -22,17 +22,13 @@ std::string host_and_pid() {
 }
 
 // On SQLite, a further connection would only wait for the lock of the first.
-Further further_for(const Pool& pool, std::optional<int> max_connections, bool for_one_key) {
+size_t further_for(const Pool& pool, std::optional<int> max_connections) {
   if (max_connections && *max_connections < 3) {
     local_error(Code::out_of_range,
                 "max_connections must be at least 3: for renewals, for calls and for a transaction")
         .raise();
   }
-  if (for_one_key || pool.engine == Engine::sqlite) {
-    return {};
-  }
-  return max_connections ? Further{static_cast<size_t>(*max_connections - 2), true}
-                         : Further{further_connections, false};
+  return max_connections && pool.engine == Engine::postgresql ? *max_connections - 2 : 0;
 }
 
 }  // namespace
@@ -61,7 +57,7 @@ std::shared_ptr<SessionState> SessionState::open(const Database& database, Sessi
   }
   auto session =
       make_local<SessionState>(pool, std::move(options), max_stall.value_or(Duration::max()),
-                               further_for(*pool, max_connections, for_one_key), for_one_key);
+                               further_for(*pool, max_connections), for_one_key);
   try {
     if (!for_one_key && pool->is_open()) {  // else its campaign does it, with retries
       session->prepare();
@@ -77,7 +73,7 @@ std::shared_ptr<SessionState> SessionState::open(const Database& database, Sessi
 }
 
 SessionState::SessionState(std::shared_ptr<Pool> in_pool, SessionOptions with_options,
-                           Duration with_max_stall, Further further, bool is_for_one_key)
+                           Duration with_max_stall, size_t further, bool is_for_one_key)
     : pool(std::move(in_pool)),
       options(std::move(with_options)),
       max_stall(with_max_stall),
@@ -86,7 +82,9 @@ SessionState::SessionState(std::shared_ptr<Pool> in_pool, SessionOptions with_op
       channel(std::make_shared<Channel>(pool, options.lease, further,
                                         for_one_key ? nullptr : options.log)),
       outage(options.label),
-      waiters(std::max<size_t>(further.most / 2, 1)) {}
+      waiters(std::max<size_t>(further / 2, 1)) {
+  channel->may_log_queue = !for_one_key && pool->engine == Engine::postgresql;
+}
 
 bool SessionState::adopt(const std::shared_ptr<OwnerState>& owner) {
   {

@@ -19,7 +19,7 @@ class SessionState : public ProcessLocal {
                                             std::optional<Duration> max_stall,
                                             std::optional<int> max_connections, bool for_one_key);
   SessionState(std::shared_ptr<Pool> in_pool, SessionOptions with_options, Duration with_max_stall,
-               Further further, bool is_for_one_key);
+               size_t further, bool is_for_one_key);
 
   const std::shared_ptr<Pool> pool;
   const SessionOptions options;

@@ -19,7 +19,7 @@ constexpr Duration eager_poll_pause{100};  // for each key that the session wait
 constexpr Duration eager_wait{5000};
 constexpr Duration long_wait{5000};  // after which a wait is logged
 
-constexpr size_t further_connections = 7;  // for calls, unless max_connections is set
+constexpr Duration queue_notice{1000};  // after which a wait behind other calls is logged
 constexpr Duration idle_limit{5000};
 constexpr Duration ping_after{10000};
 constexpr Duration ping_deadline{1000};

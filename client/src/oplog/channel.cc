@@ -99,6 +99,12 @@ class Channel::Turn {
     return !std::exchange(waits_long_, true) && is_news;
   }
 
+  // For a call in the line: false unless a further connection would serve it sooner.
+  bool needs_further_connection() const {
+    const std::lock_guard lock(channel_->mutex_);
+    return !channel_->connecting_ && !channel_->is_cut_off_ && !would_overtake();
+  }
+
   // May be repeated. The child of a fork() must not touch the mutex.
   void leave() noexcept {
     if (channel_->pool_->inherited()) {
@@ -108,6 +114,9 @@ class Channel::Turn {
     // Each call that hangs may leave a backend behind, as it does without a synchronous standby.
     if (has_connected_ && !connection) {
       channel_->pause_growth(growth_pause_after_break(channel_->lease_));
+    }
+    if (has_come_) {
+      channel_->is_cut_off_ = !connection;
     }
     // After an outage, the next transaction may find a new idle connection, and so not log in.
     if (has_come_ && !connection) {
@@ -179,7 +188,7 @@ class Channel::Turn {
 };
 
 // A third of the lease exceeds call_deadline only where Options::timeout was raised to allow that.
-Channel::Channel(std::shared_ptr<Pool> pool, Duration lease, Further with_further, Logger with_log)
+Channel::Channel(std::shared_ptr<Pool> pool, Duration lease, size_t with_further, Logger with_log)
     : timeout(pool->engine == Engine::sqlite  // which is never silent
                   ? pool->options.timeout
                   : std::min(pool->options.timeout, std::max(call_deadline(lease), lease / 3))),
@@ -200,9 +209,17 @@ std::vector<Result> Channel::run_all(const std::vector<Statement>& statements, E
   pool_->require_no_transaction();
   Turn turn(this, Turn::Use::call, std::move(series));
   const Instant end = now() + pool_->options.timeout;
+  Instant logs_at = now() + queue_notice;
   turn.await([&] {
     if (now() >= end || (abandoned && abandoned())) {
       throw Busy("the session's connections are busy with other calls");
+    }
+    if (!turn.needs_further_connection()) {
+      logs_at = now() + queue_notice;
+    } else if (now() >= logs_at && may_log_queue.exchange(false)) {
+      warn(
+          "a call has waited 1 s for a connection behind other calls of this session; if many "
+          "callers share the session, raise max_connections");
     }
   });
   Terms terms{std::min(shorter.value_or(limit), limit), abandoned, &turn.connection};
@@ -219,16 +236,15 @@ void Channel::transact(const std::optional<Statement>& assertion, const Work& wo
   const auto wait_and_log = [&] {
     waiting();
     if (now() >= logs_at && turn.note_long_wait()) {
-      const std::string line =
+      warn(
           "a transaction is waiting for a connection, because all that max_connections or the "
-          "server allows are in use; hint: allow more, or shorten the transactions";
-      run_reported([&] { (log ? log : log_to_stderr)(line); }, nullptr);
+          "server allows are in use; hint: allow more, or shorten the transactions");
     }
   };
   terms.reserved = &turn.connection;
   do {
     turn.await(wait_and_log);
-  } while (further.most > 0 && !turn.connect_or_rejoin(terms));
+  } while (!turn.connect_or_rejoin(terms));
   terms.on_broken_off = [&] { turn.leave(); };
   pool_->transact(assertion, work, terms);
 }
@@ -253,7 +269,7 @@ void Channel::close() {
 
 bool Channel::is_full() const {
   const size_t calls = sending_.empty() ? 0 : sending_.size() - 1;
-  return calls + growing_ + (further.counts_transactions ? transacting_.size() : 0) >= further.most;
+  return calls + growing_ + transacting_.size() >= further;
 }
 
 // A call that is still connecting has no connection to pass on.
@@ -268,7 +284,7 @@ void Channel::serve() {
   for (auto next = line_.begin(); next != line_.end();) {
     const auto place = next++;
     Turn* turn = *place;
-    const bool is_exempt = turn->is_call() ? sending_.empty() : !further.counts_transactions;
+    const bool is_exempt = turn->is_call() ? sending_.empty() : further == 0;
     const bool has_room = is_exempt || (!is_full() && !(gives_way && turn->is_call()));
     if (!has_room || turn->would_overtake()) {
       continue;
@@ -316,6 +332,10 @@ void Channel::log_in(Login* login) {
   serve();
   login->ended = true;  // only now, or grow() would make this thread join itself
   login_ended_.notify_all();
+}
+
+void Channel::warn(const std::string& line) const {
+  run_reported([&] { (log ? log : log_to_stderr)(line); }, nullptr);
 }
 
 }  // namespace client

@@ -15,23 +15,21 @@ inline namespace client {
 using Series = std::string;
 inline Series series_of(const std::string& writer, const std::string& key) { return writer + key; }
 
-// How many connections a session may use beside the one for renewals and the first one for calls.
-struct Further {
-  size_t most = 0;
-  bool counts_transactions = false;  // otherwise they have no limit
-};
-
 // No connection is set aside for calls. A call that is the only one under way connects by itself if
 // it must. Any other takes only an open connection, so a further login can neither delay nor fail
 // it.
 class Channel : public std::enable_shared_from_this<Channel> {
  public:
-  Channel(std::shared_ptr<Pool> pool, Duration lease, Further with_further, Logger with_log);
+  Channel(std::shared_ptr<Pool> pool, Duration lease, size_t with_further, Logger with_log);
 
   // For one call. After that its connection counts as silent.
   const Duration timeout;
-  const Further further;
+  // How many connections calls and transactions share, beside the one for renewals and the first
+  // one for calls. With 0, each transaction has its own.
+  const size_t further;
   const Logger log;  // see Connection
+  // Cleared once a call has logged that it waits behind others.
+  std::atomic<bool> may_log_queue = false;
 
   // Pool::run_all. Throws Busy if it gets no turn. abandoned: see Connection; may be empty.
   std::vector<Result> run_all(const std::vector<Statement>& statements, Effect effect,
@@ -63,6 +61,7 @@ class Channel : public std::enable_shared_from_this<Channel> {
   void pause_growth(Duration time);
 
   void log_in(Login* login);
+  void warn(const std::string& line) const;
 
   const std::shared_ptr<Pool> pool_;
   const Duration lease_;
@@ -76,6 +75,7 @@ class Channel : public std::enable_shared_from_this<Channel> {
   std::list<Turn*> transacting_;
   size_t growing_ = 0;       // logins in the background
   bool connecting_ = false;  // a call is, and in an outage one attempt at a time is enough
+  bool is_cut_off_ = false;  // the last call or transaction has ended without a connection
   Instant grows_at_;
   Instant refused_until_;  // until then, transactions wait for a connection that is in use
   std::list<Login> logins_;

@@ -22,6 +22,11 @@ Statement call_read(const Pool& pool, const std::string& ns, const std::string& 
   return statement;
 }
 
+bool is_unknown_function(const Error& error) {
+  return error.detail().state == "42883" ||
+         std::string_view(error.what()).starts_with("no such function");
+}
+
 }  // namespace
 
 // Both engines take each payload behind its length. PostgreSQL's binary form of an array has a
@@ -67,6 +72,25 @@ Statement read_page(const Pool& pool, const std::string& ns, const std::string& 
     };
   }
   return pool.on_primary(std::move(statement));
+}
+
+void require_none_skipped(const Pool& pool, const std::string& ns, const std::string& key,
+                          int64_t from_idx, const std::vector<Entry>& entries,
+                          const std::function<Result(const Statement&)>& read) try {
+  if (from_idx < 1 || (!entries.empty() && entries.front().idx == from_idx)) {
+    return;
+  }
+  const Value trimmed = read(pool.on_primary(pool.call("oplog_trimmed", {ns, key}))).value();
+  if (!trimmed.is_null() && from_idx <= trimmed.integer()) {
+    throw DatabaseError("the log of the key " + name_of(ns, key) + " was trimmed through idx " +
+                        std::to_string(trimmed.integer()) + ", so it cannot be read from idx " +
+                        std::to_string(from_idx) +
+                        "; hint: read a newer snapshot, or pass no first idx to read what remains");
+  }
+} catch (const ProgrammingError& error) {
+  if (!is_unknown_function(error)) {  // Fence has it from 0.11.0 on.
+    throw;
+  }
 }
 
 void replay_pages(const std::function<std::vector<Entry>(int64_t)>& page, int64_t from_idx,

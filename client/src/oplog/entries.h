@@ -24,6 +24,12 @@ Statement read_page(const Pool& pool, const std::string& ns, const std::string& 
 // From the rows of either.
 std::vector<Entry> decode_entries(const Result& result);
 
+// Throws DatabaseError if a trim is why these entries, which were read from from_idx, do not begin
+// there. A from_idx of 0 asks for whatever remains. `read` runs the question in autocommit.
+void require_none_skipped(const Pool& pool, const std::string& ns, const std::string& key,
+                          int64_t from_idx, const std::vector<Entry>& entries,
+                          const std::function<Result(const Statement&)>& read);
+
 // Visits the entries of page(from_idx), then of the page after them, until one is empty.
 void replay_pages(const std::function<std::vector<Entry>(int64_t)>& page, int64_t from_idx,
                   const Visit& visit);

@@ -19,6 +19,15 @@ int64_t change(LogState* log, const char* function, Values more) {
   return answer;
 }
 
+// reading: of read_entries or read_page, from from_idx.
+std::vector<Entry> read_unowned(Pool* pool, const std::string& ns, const std::string& key,
+                                int64_t from_idx, const Statement& reading) {
+  const auto read = [&](const Statement& one) { return pool->insist(one, Effect::none); };
+  std::vector<Entry> entries = decode_entries(read(reading));
+  require_none_skipped(*pool, ns, key, from_idx, entries, read);
+  return entries;
+}
+
 }  // namespace
 
 Log Log::open(const Database& database, const std::string& ns, const std::string& key,
@@ -121,15 +130,17 @@ void Log::close() const {
 std::vector<Entry> read_log(const Database& database, const std::string& ns, const std::string& key,
                             int64_t from_idx, size_t max) {
   Pool& pool = *Access::pool(database);
-  return decode_entries(
-      pool.insist(read_entries(pool, ns, key, from_idx, INT64_MAX, max), Effect::none));
+  return read_unowned(&pool, ns, key, from_idx,
+                      read_entries(pool, ns, key, from_idx, INT64_MAX, max));
 }
 
 void replay_log(const Database& database, const std::string& ns, const std::string& key,
                 const Visit& visit, int64_t from_idx, int64_t to_idx) {
   const auto pool = Access::pool(database);
   const auto page = [&](int64_t from) {
-    return decode_entries(pool->insist(read_page(*pool, ns, key, from, to_idx), Effect::none));
+    return from > to_idx
+               ? std::vector<Entry>()
+               : read_unowned(pool.get(), ns, key, from, read_page(*pool, ns, key, from, to_idx));
   };
   replay_pages(page, from_idx, visit);
 }

@@ -230,6 +230,8 @@ std::vector<Entry> LogState::read(int64_t from_idx, std::optional<size_t> max) {
     entries =
         decode_entries(read_as_owner(max ? read_entries(*pool, ns, key, from_idx, committed(), *max)
                                          : read_page(*pool, ns, key, from_idx, committed())));
+    require_none_skipped(*pool, ns, key, from_idx, entries,
+                         [this](const Statement& question) { return read_as_owner(question); });
     if (!max && !entries.empty()) {
       return entries;  // more committed ones may lie between these and the buffer
     }
@@ -250,27 +252,11 @@ std::vector<Entry> LogState::read(int64_t from_idx, std::optional<size_t> max) {
   return entries;
 }
 
-void LogState::count_steps() {
-  const Turn turn = take_turn();
-  counts_steps_ = true;
-}
-
-std::optional<std::string> LogState::steps() {
-  if (transacting_) {
-    return std::nullopt;
-  }
-  const Turn turn = take_turn();
-  return steps_;
-}
-
 void LogState::transact(const Work& work) {
   require_open();
   const Turn turn = take_turn();
   transacting_ = true;
   const std::shared_ptr<void> done(nullptr, [this](void* /*none*/) { transacting_ = false; });
-  if (counts_steps_ && steps_.find(failed_step) == std::string::npos) {
-    steps_.append(" ").append(failed_step);
-  }
   if (in_doubt_) {
     flush_earlier();
   }
@@ -282,10 +268,6 @@ void LogState::transact(const Work& work) {
   Terms terms =
       channel_ ? Terms{channel_->timeout, [this] { return latch().has_value(); }} : Terms{};
   terms.breaker = breaker_.get();
-  Statement assertion = counts_steps_ ? call("fence_step", {steps_}) : call("fence_assert");
-  if (counts_steps_) {
-    terms.on_asserted = [this](const Value& steps) { steps_ = steps.text(); };
-  }
   const Work owned_work = [&](Transaction& transaction) {
     note_progress();
     work(transaction);
@@ -295,7 +277,7 @@ void LogState::transact(const Work& work) {
     require_open();
     note_progress();
   };
-  const auto first = is_fenced() ? std::optional(assertion) : std::nullopt;
+  const auto first = is_fenced() ? std::optional(call("fence_assert")) : std::nullopt;
   try {
     channel_ ? channel_->transact(first, owned_work, terms, waiting)
              : pool->transact(first, owned_work, terms);

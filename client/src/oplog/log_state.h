@@ -13,9 +13,6 @@
 namespace fence {
 inline namespace client {
 
-// Stands among the steps of a job for an attempt that the database has not confirmed.
-constexpr const char* failed_step = "failed";
-
 class LogState : public ProcessLocal {
  public:
   LogState(std::shared_ptr<Pool> in_pool, std::string in_ns, std::string of_key, int64_t at_epoch,
@@ -52,17 +49,13 @@ class LogState : public ProcessLocal {
   // that was set before has come: that is final.
   bool set_lapse(Instant time, const char* reason);
 
-  // From now on, transact() asserts by fence_step, whose answer replaces the steps so far.
-  void count_steps();
-  // None while a transaction is open.
-  std::optional<std::string> steps();
-
   // function(namespace, key, epoch, writer, more…)
   Statement call(const char* function, Values more = {}) const;
   // Reads, and asks who owns the key behind that in the same round trip.
   Result read_as_owner(const Statement& reading);
 
   int64_t committed() const noexcept { return committed_; }
+  bool is_transacting() const noexcept { return transacting_; }
   // For max_stall. An assertion and a commit note it, too.
   void note_progress() noexcept { last_progress_ = now(); }
   Instant last_progress() const noexcept { return last_progress_; }
@@ -105,14 +98,12 @@ class LogState : public ProcessLocal {
   std::unique_ptr<Breaker> breaker_;
   std::atomic<Instant> last_progress_ = Instant();
 
-  // Held across statements; guards the six below. Taken before mutex_.
+  // Held across statements; guards the four below. Taken before mutex_.
   std::mutex turn_;
   bool claimed_ = false;
   bool evicted_ = false;  // no frozen transaction is left that could hold rows
   std::vector<Entry> buffer_;
   size_t buffered_bytes_ = 0;
-  bool counts_steps_ = false;
-  std::string steps_;
 
   // Written with the turn, read by anybody.
   std::atomic<int64_t> committed_ = -1;

@@ -104,10 +104,26 @@ void pause_if_asked(const Order& order) {
   }
 }
 
-std::string read(const fence::Log& log, int64_t from_idx) {
+std::string read(const fence::Log& log, const Order& order) {
   std::string payloads;
-  log.replay([&](const fence::Entry& entry) { payloads += "," + entry.payload; }, from_idx);
+  const auto visit = [&](const fence::Entry& entry) {
+    if (payloads.empty()) {
+      pause_if_asked(order);
+    }
+    payloads += "," + entry.payload;
+  };
+  const std::string& from_idx = order.words.at(1);
+  from_idx == "-" ? log.replay(visit) : log.replay(visit, std::stoll(from_idx));
   return payloads.empty() ? "-" : payloads.substr(1);
+}
+
+void run_script(fence::Transaction& transaction, const Order& order) {
+  std::stringstream text;
+  std::copy(order.words.begin() + 1, order.words.end(),
+            std::ostream_iterator<std::string>(text, " "));
+  for (std::string sql; std::getline(text >> std::ws, sql, ';');) {
+    sql.starts_with("pause") ? pause(order) : ignoring_errors([&] { transaction.query(sql); });
+  }
 }
 
 // The library has no wait without a timeout.
@@ -267,7 +283,7 @@ class Actor {
       return std::to_string(owner_of(key)->log().append(words.at(1)).idx());
     }
     if (verb == "read") {
-      return read(owner_of(key)->log(), std::stoll(words.at(1)));
+      return read(owner_of(key)->log(), order);
     }
     if (verb == "get") {
       return owner_of(key)->log().get(words.at(1)).value_or("-");
@@ -317,6 +333,8 @@ class Actor {
         }
         pause_if_asked(order);
       });
+    } else if (verb == "script") {
+      owner_of(key)->transact([&](fence::Transaction& open) { run_script(open, order); });
     } else if (verb == "release") {
       owner_of(key)->release();
     } else if (verb == "progress") {
