@@ -287,8 +287,7 @@ def test_every_function_and_column_of_the_last_release_is_still_there(shared):
         " pg_get_function_result(oid)) FROM pg_proc WHERE pronamespace = 'fence'::regnamespace"
         " UNION SELECT concat_ws(' ', table_name, ordinal_position, column_name, data_type)"
         " FROM information_schema.columns WHERE table_schema = 'fence'")
-    released = set(shared.sql(interface).replace("max bigint DEFAULT 1000",
-                                                 "max bigint DEFAULT NULL::bigint").splitlines())
+    released = set(shared.sql(interface).splitlines())
     assert len(released) > 100
     assert released - set(shared.sql(interface, create(shared, "today")).splitlines()) == set()
 
