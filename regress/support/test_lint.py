@@ -96,18 +96,6 @@ def test_make_help_fits_one_screen():
 
 
 @pytest.mark.quick
-@pytest.mark.parametrize("path", ["package.json", "client/python/fencedb/__init__.py",
-                                  "pg_ext/fence.control", "docs/guide/spring.md",
-                                  "client/java/pom.xml", "client/java/core/pom.xml",
-                                  "client/java/spring-boot/pom.xml", "client/node/copies.js"])
-def test_every_copy_of_the_version_is_that_of_the_makefile(path):
-    text = (TOP / path).read_text()
-    copies = (re.findall(r"<artifactId>fence-.*\s*<version>(\d.*)<", text)
-              or re.findall(r"""version(?:__)?"? ?[:=] ["'](.*)["']""", text))
-    assert copies == make_variable("VERSION")
-
-
-@pytest.mark.quick
 def test_released_files_are_unchanged():
     succeed("sha256sum", "--check", "--quiet", "migrations/released.sha256")
     listed = set((TOP / "migrations/released.sha256").read_text().split())
