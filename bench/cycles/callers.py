@@ -94,7 +94,7 @@ def with_threads() -> None:
     fencedb.follow_owner(hooked)
     plain.wait()
     hooked.wait()
-    session = fencedb.Session(partial(psycopg.connect, URL), label="cycler")
+    session = fencedb.Session(partial(psycopg.connect, URL), label="cycler", max_connections=9)
     threads = ThreadPoolExecutor(200)
     for run in map(Round, sys.stdin):
         counts = threads.map(partial(caller, run, threading.Barrier(len(run.keys))), run.keys)
@@ -148,7 +148,8 @@ async def with_asyncio() -> None:
     plain, hooked = (AsyncConnectionPool(URL, open=False, **POOL) for _ in range(2))
     fencedb.follow_owner(hooked)
     await asyncio.gather(plain.open(wait=True), hooked.open(wait=True))
-    session = fencedb.AsyncSession(partial(psycopg.AsyncConnection.connect, URL), label="cycler")
+    session = fencedb.AsyncSession(partial(psycopg.AsyncConnection.connect, URL), label="cycler",
+                                   max_connections=9)
     started = []
     while line := await asyncio.to_thread(sys.stdin.readline):
         run = Round(line)

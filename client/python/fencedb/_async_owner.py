@@ -5,7 +5,7 @@ from typing import overload
 
 from ._arguments import Duration, Key, seconds
 from ._errors import FenceError
-from ._hook.current_block import Block, end_innermost, raise_instead
+from ._hook.current_block import end_innermost, raise_instead
 from ._hook.end_of_block import end_ownership
 from ._lease.session_state import SessionState
 from ._owner import AsyncPsycopg, Base, Entry, as_bytes
@@ -126,4 +126,4 @@ class AsyncOwner[Connection](Base):
                 yield db
             except BaseException as error:
                 raise await transaction.abort(error)
-            await transaction.commit(beside_hook=Block.are_followed)
+            await transaction.commit()

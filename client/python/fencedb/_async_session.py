@@ -14,12 +14,12 @@ from ._hook.current_block import Skipped
 from ._join import AsyncShard, Joining
 from ._lease.campaign import acquire
 from ._lease.candidate import claim
+from ._lease.job import Job
 from ._lease.session_state import SessionState
 from ._owner import AsyncPsycopg
 from ._owning import Owning
 from ._runtime import Tasks
 from ._skips import OnOvertaken, is_due
-from ._transaction.job_steps import JobSteps
 from ._transaction.ownership import Ownership
 
 
@@ -103,7 +103,7 @@ class AsyncSession[Connection]:
                    min_interval: Duration | None = None, on_overtaken: OnOvertaken | None = None
                    ) -> AsyncIterator[AsyncOwner[Connection] | None]:
         """`Session.once` for asyncio. `on_overtaken` may be an async function."""
-        job = JobSteps(*schedule(tick, min_interval))
+        job = Job(*schedule(tick, min_interval))
         ownership = Ownership(self._state, namespace, key, max_hold, job)
         if await is_due(ownership, wait, on_overtaken):
             async with AsyncOwner[Connection]._of(ownership) as owner:

@@ -48,8 +48,9 @@ class Conflict(FenceError):
 
 
 class StaleObject(FenceError):
-    """An object of Django or SQLAlchemy was read before the key was taken, and its row has changed
-    since. It was not saved, because that would overwrite the change. Load it inside the block.
+    """An object of Django or SQLAlchemy was read before the key was taken, or from a replica, and
+    its row has changed since. It was not saved, because that would overwrite the change. Load it
+    inside the block, from the primary.
 
     The key is still owned. As after any failed write, the transaction must roll back. A web server
     should answer with the status 409."""

@@ -297,11 +297,11 @@ class Owner[Connection](Base):
             return idx
 
     def read(self, from_idx: int = 0) -> Iterator[Entry]:
-        """Yields the log's entries, fetching about 4 MiB at a time. Raises `FenceError` if the log
-        ends before an entry that this owner knows of, unless that entry was trimmed.
+        """Yields the log's entries, fetching about 4 MiB at a time. Raises `FenceError` instead of
+        skipping an entry, because it was trimmed or the log ends too early. The key stays owned.
 
         Args:
-            from_idx: The lowest idx to yield.
+            from_idx: The lowest idx to yield. With 0, it begins at the first entry that remains.
         """
         while True:
             with self._turn:
@@ -361,4 +361,4 @@ class Owner[Connection](Base):
                 yield db
             except BaseException as error:
                 raise run_blocking(transaction.abort(error))
-            run_blocking(transaction.commit(beside_hook=Block.are_followed))
+            run_blocking(transaction.commit())

@@ -17,12 +17,12 @@ from ._current import require_function, unless_generator
 from ._errors import Contended
 from ._hook.current_block import current_blocks
 from ._lease.campaign import acquire
+from ._lease.job import Job
 from ._lease.session_state import SessionState
 from ._logger import warn_once
 from ._owner import Owner
 from ._runtime import run_blocking
 from ._skips import is_due, log_skip
-from ._transaction.job_steps import JobSteps
 from ._transaction.ownership import Ownership
 
 WRONG_KIND = "owning needs AsyncSession for an async function, and Session for a plain one"
@@ -117,7 +117,7 @@ class Owning:
         if self.is_job:
             tick = None if self.tick is None else tick_number(self.tick())
             return Ownership(self.session, self.namespace, key, self.max_hold,
-                             JobSteps(tick, self.interval_ms))
+                             Job(tick, self.interval_ms))
         for block in current_blocks():
             if block.holds(self.session, (self.namespace, key)):
                 block.require()

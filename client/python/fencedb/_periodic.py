@@ -12,6 +12,7 @@ from ._connection.transient_errors import has_transient_cause
 from ._errors import ConnectionLost, Contended, Refused, UnknownOutcome
 from ._hook.current_block import Block
 from ._hook.end_of_block import end_ownership
+from ._lease.job import Job, describe_tick
 from ._lease.session_state import SessionState
 from ._lease.stall_watch import whereabouts
 from ._lease.work_pause import NO_PAUSE
@@ -19,7 +20,6 @@ from ._logger import describe, summary
 from ._runtime import wake
 from ._skips import log_not_due, log_skip
 from ._timing import MOST_ABANDONED_RUNS, job_pause
-from ._transaction.job_steps import JobSteps
 from ._transaction.ownership import Ownership
 
 
@@ -28,7 +28,7 @@ class Run:
 
     def __init__(self, ownership: Ownership, tick: int, end: float) -> None:
         self.ownership, self.lease, self.tick, self.end = ownership, ownership.lease, tick, end
-        self.name = f"tick {tick} of {describe(*self.lease.name)}"
+        self.name = f"{describe_tick(tick)} of {describe(*self.lease.name)}"
         self.ended = False
 
 
@@ -68,7 +68,7 @@ class Periodic(Background):
         clock_ms: int = (await self.session.pool.ask(sql.CLOCK))[0]
         if (tick := clock_ms // 1000 // self.period * self.period) != self.tick:
             self.tick, self.failures = tick, 0
-        ownership = Ownership(self.session, *self.name, self.max_hold, JobSteps(tick, None))
+        ownership = Ownership(self.session, *self.name, self.max_hold, Job(tick, None))
         return Run(ownership, tick, now() + tick + self.period - clock_ms / 1000)
 
     async def attempt(self, run: Run) -> float:

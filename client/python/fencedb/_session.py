@@ -13,12 +13,12 @@ from ._hook.current_block import Skipped
 from ._join import Fleet, Shard, start
 from ._lease.campaign import acquire
 from ._lease.candidate import claim
+from ._lease.job import Job
 from ._lease.session_state import SessionState
 from ._owner import Owner, Psycopg
 from ._owning import Owning
 from ._runtime import Threads, run_blocking
 from ._skips import OnOvertaken, is_due
-from ._transaction.job_steps import JobSteps
 from ._transaction.ownership import Ownership
 
 
@@ -41,9 +41,8 @@ class Session[Connection]:
             without that warning.
         max_connections: The most connections to PostgreSQL, at least 3. One renews, one is kept
             for calls, and calls and transactions share the rest in order of arrival. Nested
-            transactions, and the two of a fleet, may exceed it. With None, calls that overlap make
-            the session open up to 9, unless `connect` takes them from a pool, and transactions
-            have no limit. It has no effect on SQLite.
+            transactions, and the two of a fleet, may exceed it. With None, all calls share the
+            kept connection, and each open transaction has its own. It has no effect on SQLite.
     """
 
     @overload
@@ -135,8 +134,8 @@ class Session[Connection]:
         job, a connection of `follow_owner` refuses statements, except in `unfenced`.
 
         The run is done when the transaction given to `Owner.finish` commits. Without that call, it
-        is done when the block ends normally, unless its writes have failed. The table is in
-        docs/reference/clients.md. A skip is logged with its reason.
+        is done when the block ends normally, whatever errors it has caught. The few exceptions are
+        in docs/reference/clients.md. A skip is logged with its reason.
 
         Args:
             namespace: The group of keys, 1 to 255 bytes. It need not be created first.
@@ -153,7 +152,7 @@ class Session[Connection]:
         Raises:
             FenceError: if the block ends normally, but the job stays due.
         """
-        job = JobSteps(*schedule(tick, min_interval))
+        job = Job(*schedule(tick, min_interval))
         ownership = Ownership(self._state, namespace, key, max_hold, job)
         if run_blocking(is_due(ownership, wait, on_overtaken)):
             with Owner[Connection]._of(ownership) as owner:

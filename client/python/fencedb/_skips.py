@@ -7,7 +7,7 @@ from ._arguments import Duration, seconds
 from ._current import scopes
 from ._hook.current_block import Block
 from ._lease.campaign import acquire
-from ._lease.job import Answer
+from ._lease.job import Answer, describe_tick
 from ._lease.own_traces import OwnTraces
 from ._logger import describe, log_event
 from ._transaction.ownership import Ownership
@@ -37,7 +37,8 @@ def log_not_due(ownership: Ownership, answer: Answer, warn_if_overtaken: bool) -
     assert ownership.job
     job = ownership.job
     if answer["state"] == "overtaken":
-        log_skip(ownership, f"the later tick {answer['tick']} is done", warn_if_overtaken)
+        log_skip(ownership, f"the later {describe_tick(int(answer['tick']))} is done",
+                 warn_if_overtaken)
     elif job.interval_ms is None or answer.get("tick") == str(job.tick):
         log_skip(ownership, "it is done")
     else:

@@ -1,7 +1,6 @@
 """The timers of docs/internals/client-protocol.md, in seconds. Every client has the same ones."""
 
 RENEWAL_BATCH = 2000  # keys in one statement
-FURTHER_CONNECTIONS = 7  # the most that calls make a session open, by default
 RELEASE_DEADLINE = 2.0
 RELEASE_PAUSE = 0.2
 TERM_INTERVAL = 0.25
@@ -13,6 +12,7 @@ WAIT_OVERRUN = 2.0
 IDLE_LIMIT = 5.0
 PING_AFTER = 10.0
 PING_DEADLINE = 1.0
+QUEUE_NOTICE = 1.0
 GROWTH_PAUSE = 5.0
 LONGEST_JOB_PAUSE = 3600.0
 MOST_ABANDONED_RUNS = 3  # A periodic job campaigns no more while so many are alive.

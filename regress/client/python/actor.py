@@ -129,10 +129,14 @@ class Order:
     async def append(self, key, text):
         return await do(owners[key].append(text))
 
-    async def read(self, key, from_idx):
-        read = owners[key].read(int(from_idx))
-        entries = [entry async for entry in read] if AWAITS else read
-        return ",".join(entry.payload.decode() for entry in entries) or "-"
+    async def read(self, key, from_idx, pause=None):
+        read = owners[key].read() if from_idx == "-" else owners[key].read(int(from_idx))
+        texts = []
+        while entry := await anext(read, None) if AWAITS else next(read, None):
+            texts.append(entry.payload.decode())
+            if pause and len(texts) == 1:
+                await self.pause()
+        return ",".join(texts) or "-"
 
     async def put(self, key, name, text):
         await do(owners[key].put(name, text.strip("'")))
@@ -157,6 +161,13 @@ class Order:
     async def write(self, key, note, pause=None):
         async with inside(owners[key].transaction()) as db:
             await self.insert(db, owners[key], note, pause)
+
+    async def script(self, key, *words):
+        async with inside(owners[key].transaction()) as db:
+            for statement in " ".join(words).split(";"):
+                with contextlib.suppress(Exception):
+                    await (self.pause() if statement.strip() == "pause"
+                           else do(db.execute(statement)))
 
     async def within(self, key, other, note):
         async with inside(owners[key].transaction()):

@@ -136,18 +136,6 @@ async def test_a_second_key_inside_a_sqlite_transaction_gets_advice(open_session
     assert (stored(database), leases(database)) == (([(100,)], []), [])
 
 
-@with_drivers(("sql", "django"))
-@in_loop
-async def test_a_tick_is_not_done_after_a_swallowed_error(open_session, begin, database):
-    async with open_session() as session:
-        with pytest.raises(fencedb.FenceError, match="tick 1 is not done"):
-            async with inside(session.once("bank", 7, 1)) as owner, begin() as (db, execute):
-                owner.assert_on(db)
-                with contextlib.suppress(Exception):
-                    execute("SELECT 1 / 0")
-    assert (tick(database), leases(database)) == (None, [])
-
-
 @with_drivers(("sqlite", "sqlite3"))
 @in_loop
 async def test_busy_transactions_keep_the_leases_on_sqlite(open_session, place):

@@ -106,7 +106,7 @@ with pghistory.context(user="a"):
 """
 
 
-def test_a_job_under_pghistory_is_done_once_its_write_has_committed(run_django, stage):
+def test_a_job_under_pghistory_stores_its_context_and_undoes_its_savepoints(run_django, stage):
     stage.rows("ALTER TABLE note ADD context text"
                " DEFAULT current_setting('pghistory.context_metadata', true)")
     program = run_django(HISTORY + """
@@ -114,7 +114,7 @@ def test_a_job_under_pghistory_is_done_once_its_write_has_committed(run_django, 
         store(1)
         with contextlib.suppress(IntegrityError):
             Note.objects.create(n=1)
-    with contextlib.suppress(fencedb.FenceError), session.once("app", "undone", 1):
+    with session.once("app", "undone", 1):
         with transaction.atomic(), contextlib.suppress(KeyError), transaction.atomic():
             store(2)
             raise KeyError
@@ -125,7 +125,7 @@ def test_a_job_under_pghistory_is_done_once_its_write_has_committed(run_django, 
     assert program.process.wait(LONGEST) == 0
     assert stage.rows("TABLE note") == [(1, '{"user": "a"}')]
     stage.done("stored")
-    stage.due("undone")
+    stage.done("undone")
 
 
 @pytest.mark.parametrize("around", ["contextlib.nullcontext()", "transaction.atomic()"])

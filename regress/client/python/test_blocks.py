@@ -115,26 +115,6 @@ def test_fences_own_connections_and_wrap_assert_only_their_key(pool, stage, sess
 
 
 @NOT_ON_SQLITE
-def test_a_job_may_mix_its_own_transactions_with_hooked_ones(pool, stage, session):
-    def fail_own():
-        with pytest.raises(KeyError), owner.transaction():
-            raise KeyError
-
-    with pytest.raises(fencedb.FenceError, match="not done"), session.once("app", "a", 1) as owner:
-        fail_own()
-        with pool.connection() as db:
-            db.execute("SELECT 1")
-    with pytest.raises(fencedb.FenceError, match="not done"), session.once("app", "a", 1) as owner:
-        with pool.connection() as db, db.transaction(force_rollback=True):
-            db.execute("SELECT fence.fenced_append_text('app', 'a', %s, %s, 1, 'entry')",
-                       [owner.epoch, owner.writer])
-    with session.once("app", "a", 1) as owner:
-        fail_own()
-        write(pool, 1)
-    stage.done("a")
-
-
-@NOT_ON_SQLITE
 def test_the_snapshot_is_younger_than_a_lock_that_opens_the_transaction(place, pool, stage,
                                                                         session):
     def commit_once_it_waits():

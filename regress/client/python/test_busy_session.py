@@ -2,13 +2,12 @@
 
 The scenes of test_waiters.py and test_connections.py have what the clients share."""
 import asyncio
-import contextlib
 import itertools
 from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 import pytest
-from client.python.either import EXTENSIONS, do, fencedb, in_loop, inside, leases, only, stored
+from client.python.either import fencedb, in_loop, leases, only, stored
 from program import LONGEST, wait_until
 
 # The main thread and `other` wait for a key that the session holds, in the given order. The handler
@@ -139,27 +138,26 @@ def test_many_threads_share_the_connections(place, bank, database, awaits, most)
         with ThreadPoolExecutor(12) as threads:
             list(threads.map(job, range(60)))
         wait_until(lambda: not leases(database))
-    assert len(stored(database)[1]) == 60 and max(counts) <= (most or 2 + 7 + 4)
+    assert len(stored(database)[1]) == 60 and max(counts) <= (most or 2 + 4)
     wait_until(lambda: all(db.closed for db in made))
 
 
-@pytest.mark.parametrize("engine, awaits", EXTENSIONS[1:])
-@in_loop
-async def test_the_applications_pool_gets_a_burst_back_at_once(open_pool, database, awaits):
-    kind = fencedb.AsyncSession if awaits else fencedb.Session
-    async with open_pool(6) as pool, inside(kind(pool.getconn, 600)) as session:
-        async with contextlib.AsyncExitStack() as stack:
-            owners = [await do(session.acquire("bank", key)) for key in range(4)]
-            used = [await stack.enter_async_context(inside(one.transaction())) for one in owners]
-        assert sum(not db.closed for db in used) == 2
-
-
 @only("postgresql", awaits=True)
+@pytest.mark.parametrize("most", [None, 3])
 @in_loop
-async def test_calls_that_overlap_take_no_more_from_the_applications_pool(open_pool, database):
-    async with open_pool(6) as pool, fencedb.AsyncSession(pool.getconn, 600) as session:
-        await asyncio.gather(*(session.acquire("bank", key) for key in range(40)))
-        assert pool.get_stats()["requests_num"] == 2
+async def test_only_max_connections_lets_calls_take_more_from_the_applications_pool(
+        open_pool, database, most, monkeypatch):
+    def lent():
+        return pool.get_stats()["pool_size"] - pool.get_stats()["pool_available"]
+
+    monkeypatch.setattr(fencedb._connection.pool, "IDLE_LIMIT", 0.1)
+    async with open_pool(4) as pool:
+        async with fencedb.AsyncSession(pool.getconn, 600, max_connections=most) as session:
+            owner, *_ = await asyncio.gather(*(session.acquire("bank", key) for key in range(40)))
+            assert (pool.get_stats()["requests_num"] > 2) == bool(most)
+            async with owner.transaction():
+                pass
+            await until(lambda: lent() == 2)
 
 
 @only("postgresql", awaits=True)

@@ -5,15 +5,11 @@ import sqlite3
 import psycopg
 import pytest
 from client.python.either import (do, everywhere, fencedb, in_loop, inside, on_postgresql, only,
-                                  stored, terminate_others, tick)
+                                  stored, terminate_others)
 
 
 def already_ended():
     return pytest.raises(fencedb.FenceError, match="already ended")
-
-
-def not_done():
-    return pytest.raises(fencedb.FenceError, match="tick 1 is not done")
 
 
 async def send(db, *statements):
@@ -22,43 +18,21 @@ async def send(db, *statements):
         await do(db.execute(f"INSERT INTO account VALUES (7, {one})" if type(one) is int else one))
 
 
-@everywhere
-@pytest.mark.parametrize("max_hold", [None, 3600])  # with it, a transaction begins in another way
-@in_loop
-async def test_a_job_whose_transaction_was_replaced_stays_due(open_session, database, max_hold):
-    async with open_session() as session:
-        for ending in "ROLLBACK", "COMMIT":
-            with not_done():
-                async with inside(session.once("bank", 7, 1, max_hold=max_hold)) as owner:
-                    with already_ended():
-                        async with inside(owner.transaction()) as db:
-                            await send(db, 1, ending, "BEGIN")
-        assert (tick(database), stored(database)[0]) == (None, [(1,)])
-
-
 @on_postgresql
 @pytest.mark.parametrize("autocommit", [False, True])
 @in_loop
-async def test_a_wrapped_pool_takes_no_empty_transaction_for_a_retry(open_session, open_pool,
-                                                                     database, autocommit):
+async def test_a_wrapped_transaction_that_was_replaced_is_an_error(own, open_pool, database,
+                                                                   autocommit):
     restart = ["ROLLBACK", "BEGIN" if autocommit else "SET TRANSACTION READ WRITE"]
-    async with open_pool(autocommit=autocommit) as pool, open_session() as session:
-        with not_done():
-            async with inside(session.once("bank", 7, 1)) as owner:
-                async with inside(owner.wrap(pool).connection()) as db:
-                    await send(db, restart[1], 1, *restart)
-        with not_done():
-            async with inside(session.once("bank", 7, 1)) as owner:
-                async with inside(owner.wrap(pool).connection()) as db:
-                    with already_ended():
-                        async with inside(db.transaction()):
-                            await send(db, 2, *restart, 3)
-        async with inside(session.once("bank", 7, 1)) as owner:
-            async with inside(owner.wrap(pool).connection()) as db:
-                await send(db, restart[1], 4, "ROLLBACK")
+    async with open_pool(autocommit=autocommit) as pool, own() as owner:
+        async with inside(owner.wrap(pool).connection()) as db:
+            with already_ended():
                 async with inside(db.transaction()):
-                    await send(db, 5, "SAVEPOINT s", 6, "ROLLBACK WORK TO s")
-    assert (tick(database), stored(database)[0]) == (1, [(5,)])
+                    await send(db, 2, *restart, 3)
+            await send(db, restart[1], 4, "ROLLBACK")
+            async with inside(db.transaction()):
+                await send(db, 5, "SAVEPOINT s", 6, "ROLLBACK WORK TO s")
+    assert stored(database)[0] == [(5,)]
 
 
 @everywhere
@@ -144,6 +118,38 @@ async def test_a_lock_after_the_blocks_own_commit_is_final(own, place, database)
                     await send(db, 2)
                     other.execute("BEGIN IMMEDIATE")
     assert stored(database)[0] == [(1,)]
+
+
+@only("sqlite")
+@in_loop
+async def test_a_write_after_sqlites_own_rollback_is_an_early_end(own, database):
+    database.rows("CREATE TABLE note(n int NOT NULL)")
+    async with own() as owner:
+        with already_ended() as ended, owner.transaction() as db:
+            with pytest.raises(sqlite3.IntegrityError):
+                await send(db, 1, "INSERT OR ROLLBACK INTO note VALUES (NULL)")
+            await send(db, "INSERT INTO note VALUES (2)")
+        assert isinstance(ended.value.__cause__, sqlite3.IntegrityError)
+        with pytest.raises(sqlite3.IntegrityError, match="NOT NULL"), owner.transaction() as db:
+            await send(db, "INSERT OR ROLLBACK INTO note VALUES (NULL)")
+        with owner.transaction() as db:
+            await send(db, "INSERT INTO note VALUES (3)")
+    assert (database.rows("SELECT n FROM note"), stored(database)[0]) == ([(3,)], [])
+
+
+@pytest.mark.parametrize("engine", ["sqlite"])
+def test_an_ordinary_rollback_keeps_the_connection_with_the_applications_hooks(place, bank):
+    def connect():
+        (db := sqlite3.connect(place[1])).set_trace_callback(traced.append)
+        return db
+
+    traced = []
+    with fencedb.Owner(connect, "bank", 7) as owner:
+        with pytest.raises(sqlite3.IntegrityError), owner.transaction() as first:
+            first.execute("INSERT INTO account VALUES (7, 1), (7, 1)")
+        with owner.transaction() as second:
+            second.execute(deposit := "INSERT INTO account VALUES (7, 2)")
+        assert second is first and deposit in traced and traced[-1] == "COMMIT"
 
 
 @pytest.mark.parametrize("engine", ["postgresql"])

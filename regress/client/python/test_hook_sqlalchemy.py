@@ -94,6 +94,27 @@ async def test_a_block_that_cannot_flush_refuses_the_later_flush(open_orm, stage
     stage.stored("")
 
 
+@on_asyncpg
+@in_loop
+async def test_a_job_that_leaves_changes_which_it_cannot_flush_stays_due(open_orm, stage, session):
+    async with open_orm() as app:
+        with pytest.raises(fencedb.FenceError, match="not done, because .* cannot flush"):
+            with session.once("app", "a", 1):
+                app.orm.add(app.Note(n=1))
+        stage.due("a")
+        await app.orm.rollback()
+        with session.once("app", "a", 1):
+            app.orm.add(app.Note(n=1))
+            await app.orm.commit()
+        stage.done("a")
+        async with app.session.once("app", "b", 1):  # This block can flush them.
+            app.orm.add(app.Note(n=2))
+        stage.due("b")
+        await app.orm.commit()
+    stage.done("b")
+    stage.stored("1 2")
+
+
 @on_each_driver
 @in_loop
 async def test_a_job_that_commits_and_reloads_is_done(open_orm, stage, caplog):

@@ -17,7 +17,6 @@ from scene import Background
 pytestmark = [pytest.mark.also_oldest, EXPECTED_IN_LOG]
 stays_due = functools.partial(pytest.raises, fencedb.FenceError)
 INSERT = "INSERT INTO note VALUES (%s)"
-SETTING = "SELECT set_config('app.user', 'a', true); "
 
 
 @pytest.fixture(name="pool")
@@ -30,68 +29,6 @@ def hooked_pool(place, stage):
 def write(pool, n):
     with pool.connection() as db:
         db.execute(INSERT, [n])
-
-
-@ON_POSTGRESQL
-@pytest.mark.parametrize("driver", ["psycopg", "psycopg2"])
-def test_only_a_statement_that_has_changed_a_row_counts(place, stage, session, driver):
-    first_statements = [
-        (True, "executemany", INSERT, [[1], [2]]),
-        (False, "executemany", INSERT, []),
-        (False, "executemany", INSERT + " ON CONFLICT DO NOTHING", [[1]]),
-        (True, "execute", SETTING + INSERT, [3]),
-        (False, "execute", SETTING + "DELETE FROM note WHERE n = %s", [-1]),
-        (True, "execute", "WITH one AS (SELECT 4) INSERT INTO note TABLE one", None),
-        (True, "execute", "MERGE INTO note USING (SELECT) AS s ON n = 4"
-                          " WHEN MATCHED THEN DELETE", None),
-        (False, "execute", "SELECT n FROM note FOR UPDATE -- INSERT", None)]
-    with django_with(place[1], driver) as db:
-        for key, (is_done, method, *arguments) in enumerate(first_statements):
-            with contextlib.nullcontext() if is_done else stays_due(match="failed with 22012"):
-                with session.once("app", key, 1), db.connection.cursor() as cursor:
-                    getattr(cursor, method)(*arguments)
-                    with pytest.raises(db.DataError):
-                        cursor.execute("SELECT 1 / 0")
-            assert stage.is_done(key) == is_done, arguments
-
-
-@NOT_ON_SQLITE
-def test_a_write_without_a_row_count_forgives_a_later_failure(pool, stage, session):
-    def copy(_):
-        with pool.connection() as db, db.cursor().copy("COPY note FROM STDIN") as rows:
-            rows.write_row([1])
-
-    def in_pipeline(_):
-        with pool.connection() as db, db.pipeline():
-            db.execute(INSERT, [2])
-
-    def own_transaction(statement, owner):
-        with owner.transaction() as db:
-            db.execute(statement)
-
-    for key, (is_done, work) in enumerate([
-            (True, copy), (True, in_pipeline),
-            (True, functools.partial(own_transaction, INSERT % 3)),
-            (False, functools.partial(own_transaction, "TABLE note"))]):
-        with contextlib.nullcontext() if is_done else stays_due(match="failed with 23502"):
-            with session.once("app", key, 1) as owner:
-                work(owner)
-                with pytest.raises(psycopg.IntegrityError):
-                    write(pool, None)
-        assert stage.is_done(key) == is_done
-    stage.stored("1 2 3")
-
-
-@ON_POSTGRESQL
-def test_a_question_to_pg_locks_travels_with_an_autocommit_statement(stage, session, proxy):
-    with django_with(proxy.dsn) as db, session.once("app", "a", 1):
-        (cursor := db.connection.cursor()).execute("SELECT 1")
-        before = proxy.obey("trips")
-        cursor.execute("SELECT add_note(7)")
-        assert (cursor.fetchall(), proxy.obey("trips") - before) == ([(7,)], 1)
-        with pytest.raises(db.DataError):
-            cursor.execute("SELECT 1 / 0")
-    stage.done("a")
 
 
 @NOT_ON_SQLITE
@@ -122,7 +59,7 @@ async def test_an_orm_session_may_be_left_with_the_last_error(place, stage, sess
 
 
 @ON_POSTGRESQL
-def test_a_broken_connection_is_forgiven_like_any_caught_error(pool, stage, session, database):
+def test_a_job_may_catch_a_broken_connection(pool, stage, session, database):
     with session.once("app", "a", 1):
         write(pool, 1)
         with pytest.raises(psycopg.OperationalError), pool.connection() as db:
@@ -133,46 +70,78 @@ def test_a_broken_connection_is_forgiven_like_any_caught_error(pool, stage, sess
 
 
 @ON_POSTGRESQL
-def test_a_connection_that_is_given_up_inside_a_write_is_not_forgiven(place, pool, stage, session):
-    with stays_due(match="still open"), session.once("app", "a", 1):
-        write(pool, 1)
-        (db := pool.getconn()).execute(INSERT, [2])
+def test_a_job_may_give_up_a_connection_inside_a_write(place, pool, stage, session):
+    with session.once("app", "a", 1):
+        (db := pool.getconn()).execute(INSERT, [1])
         pool.putconn(db)
-    with django_with(place[1]) as db, stays_due(match="still open"), session.once("app", "a", 1):
-        db.connection.cursor().execute(INSERT, [3])
+    stage.done("a")
+    with django_with(place[1]) as db, session.once("app", "b", 1):
         db.connection.set_autocommit(False)
-        db.connection.cursor().execute(INSERT, [4])
+        db.connection.cursor().execute(INSERT, [2])
         db.connection.close()
+    stage.done("b")
+    stage.stored("")
+
+
+@ON_POSTGRESQL
+@pytest.mark.parametrize("asserts", [False, True])
+def test_an_open_transaction_whose_backend_has_ended_keeps_the_job_due(place, pool, stage, session,
+                                                                       asserts):
+    with pool.connection() as hooked, contextlib.closing(psycopg.connect(place[1])) as plain:
+        db = plain if asserts else hooked
+        with stays_due(match="aborted"), session.once("app", "a", 1) as owner:
+            if asserts:
+                owner.assert_on(db)
+            db.execute(INSERT, [1])
+            stage.rows(f"SELECT pg_terminate_backend({db.info.backend_pid}, 10000)")
+        stage.due("a")
+        with contextlib.suppress(psycopg.OperationalError, fencedb.FenceError):
+            db.rollback()
+
+
+@ON_POSTGRESQL
+def test_a_committed_finish_decides_whatever_the_job_catches_afterwards(pool, stage, session,
+                                                                        caplog):
+    with pool.connection() as db:
+        with session.once("app", "a", 1) as owner:
+            with db.transaction():
+                owner.finish(db)
+            with pytest.raises(fencedb.FenceError, match="statements of their own"):
+                db.execute("SELECT 1; COMMIT")
+            db.execute(INSERT, [1])
+            with pytest.raises(psycopg.DataError):
+                db.execute("SELECT 1 / 0")
+        db.rollback()
+    stage.done("a")
+    assert not caplog.messages
+
+
+@ON_POSTGRESQL
+def test_a_job_that_swallows_the_loss_of_an_enclosing_key_stays_due(stage, session):
+    with session.acquire("app", "outer") as outer:
+        with pytest.raises(fencedb.Refused, match="ZF003"), session.once("app", "a", 1):
+            stage.depose("outer")
+            with pytest.raises(fencedb.Refused):
+                outer.check()
     stage.due("a")
-    with session.once("app", "a", 1):  # It has seen the error, so it expects no write there.
-        write(pool, 5)
-        with pytest.raises(psycopg.DataError):
-            (db := pool.getconn()).execute(INSERT, ["x"])
-        pool.putconn(db)
+    with session.acquire("app", "outer") as outer, session.once("app", "a", 1):
+        outer.release()
     stage.done("a")
 
 
 @ON_POSTGRESQL
-@pytest.mark.parametrize("way", ["transaction", "assert_on", "wrap", "finish"])
-def test_the_other_ways_keep_their_rule_beside_the_hook(pool, stage, session, way):
-    with stays_due(match="call finish"), session.once("app", "a", 1) as owner:
-        write(pool, 1)
-        with pytest.raises(KeyError), (owner.transaction() if way == "transaction" else
-                                       (owner.wrap(pool) if way == "wrap" else pool).connection()
-                                       ) as db:
-            if way in ("assert_on", "finish"):
-                getattr(owner, way)(db)
-            db.execute(INSERT, [2])
-            raise KeyError
-    stage.due("a")
-
-
-@ON_POSTGRESQL
-def test_the_other_ways_may_fail_before_their_assertion(pool, stage, session):
-    with stays_due(match="call finish"), session.once("app", "a", 1) as owner:
-        write(pool, 1)
-        with pytest.raises(TypeError):
-            owner.assert_on(None)
+def test_a_job_stays_due_if_it_catches_an_error_of_the_hooks_own(pool, stage, session):
+    with pool.connection() as db:
+        late = db.cursor()
+    with stays_due(match="not done, because .* returned to its pool"), session.once("app", "a", 1):
+        with pytest.raises(fencedb.FenceError):
+            late.execute("SELECT 1")
+    with pool.connection() as db:
+        db.execute("SET LOCAL ROLE pg_monitor")  # That role may not assert.
+        with stays_due(match="not done, because .* denied"), session.once("app", "a", 1):
+            with pytest.raises(psycopg.errors.InsufficientPrivilege):
+                db.execute(INSERT, [1])
+            db.rollback()
     stage.due("a")
 
 

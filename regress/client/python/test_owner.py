@@ -44,6 +44,10 @@ async def test_an_owner_writes_and_its_successor_continues(own, database):
     assert stored(database)[0] == [(100,)]
 
 
+async def next_of(entries):
+    return await anext(entries, None) if inspect.isasyncgen(entries) else next(entries, None)
+
+
 @everywhere
 @in_loop
 async def test_a_replay_holds_few_large_entries(own, database, monkeypatch):
@@ -54,13 +58,17 @@ async def test_a_replay_holds_few_large_entries(own, database, monkeypatch):
         for payload in payloads:
             await do(owner.append(payload))
         entries = owner.read()
-        first = await entries.__anext__() if inspect.isasyncgen(entries) else next(entries)
+        first = await next_of(entries)
         # What is yielded after the trim was held in memory.
         me = owner.epoch, owner.writer
         database.rows("SELECT fenced_drop_prefix('bank', '7', ?, ?, 11)", *me)
         database.rows("SELECT fenced_append('bank', '7', ?, ?, ?, ?)", *me, 2**63 - 1, b"last")
-        rest = [e async for e in entries] if inspect.isasyncgen(entries) else list(entries)
-    assert [entry.payload for entry in (first, *rest)] == payloads[:7] + [b"last"]
+        held = [first, *[await next_of(entries) for _ in range(6)]]
+        assert [entry.payload for entry in held] == payloads[:7]
+        with pytest.raises(fencedb.FenceError, match="through idx 11, .* from idx 8;"):
+            await next_of(entries)
+        rest = owner.read(12)
+        assert ((await next_of(rest)).payload, await next_of(rest)) == (b"last", None)
 
 
 @everywhere
@@ -71,10 +79,11 @@ async def test_a_replay_holds_at_most_1000_entries(own, database):
             for _ in range(1001):
                 await do(owner.append(b""))
         entries = owner.read()
-        await entries.__anext__() if inspect.isasyncgen(entries) else next(entries)
+        await next_of(entries)
         database.rows("SELECT fenced_drop_prefix('bank', '7', 1, ?, 1001)", owner.writer)
-        rest = [e async for e in entries] if inspect.isasyncgen(entries) else list(entries)
-    assert len(rest) == 999
+        assert [await next_of(entries) for _ in range(999)][-1].idx == 1000
+        with pytest.raises(fencedb.FenceError, match="trimmed through idx 1001"):
+            await next_of(entries)
 
 
 @everywhere

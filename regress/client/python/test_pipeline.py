@@ -87,18 +87,13 @@ def test_a_refused_statement_is_not_taken_for_prepared(pool, stage, session):
 
 
 @ON_POSTGRESQL
-def test_a_write_whose_parameters_the_driver_rejects_has_failed(pool, stage, session):
-    with (pytest.raises(fencedb.FenceError, match="is not done"), session.once("app", "a", 1),
-          pool.connection() as db):
+def test_a_transaction_goes_on_after_parameters_that_the_driver_rejects(pool, stage, session):
+    with session.once("app", "a", 1), pool.connection() as db:
         with pytest.raises(psycopg.ProgrammingError, match="adapt"):
             db.execute("INSERT INTO note VALUES (%s)", [object()])
         with pytest.raises(psycopg.OperationalError, match="number of parameters"):
             db.execute("INSERT INTO note VALUES (%s)" + ", (%s)" * 65_999, list(range(66_000)))
         assert db.execute("SELECT length(%s)", ["x" * 5_000_000]).fetchone() == (5_000_000,)
-    stage.due("a")
-    with session.once("app", "a", 1), pool.connection() as db:
-        with pytest.raises(psycopg.ProgrammingError, match="adapt"):
-            db.execute("SELECT %s", [object()])
     stage.done("a")
 
 

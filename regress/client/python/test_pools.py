@@ -5,7 +5,7 @@ import contextlib
 import psycopg
 import pytest
 from client.python.either import (connector, do, fencedb, in_loop, inside, on_postgresql, only,
-                                  stored, terminate_others, tick)
+                                  stored, terminate_others)
 
 pytestmark = [pytest.mark.expects_in_log("fence terminated process")]
 
@@ -98,13 +98,11 @@ async def test_every_transaction_of_a_hooked_pool_asserts(own, open_pool, databa
 async def test_a_wrapped_pool_reports_every_transaction_that_fails(open_session, open_pool,
                                                                    database):
     async with open_pool() as pool, open_session() as session:
-        with pytest.raises(fencedb.FenceError, match="tick 1 is not done"):
-            async with inside(session.once("bank", 7, 1)) as owner:
-                with pytest.raises(fencedb.FenceError, match="ignored error"):
-                    async with inside(owner.wrap(pool).connection()) as db:
-                        with contextlib.suppress(psycopg.DataError):
-                            await do(db.execute("SELECT 1 / 0"))
         async with inside(session.acquire("bank", 7)) as owner:
+            with pytest.raises(fencedb.FenceError, match="ignored error"):
+                async with inside(owner.wrap(pool).connection()) as db:
+                    with contextlib.suppress(psycopg.DataError):
+                        await do(db.execute("SELECT 1 / 0"))
             with pytest.raises(fencedb.ConnectionLost):
                 async with inside(owner.wrap(pool).connection()) as db, inside(db.transaction()):
                     await do(db.execute(INSERT, [1]))
@@ -118,7 +116,7 @@ async def test_a_wrapped_pool_reports_every_transaction_that_fails(open_session,
             for wrong in owner.wrap(pool), db:
                 with pytest.raises(TypeError, match="wrap"):
                     owner.wrap(wrong)
-    assert (stored(database)[0], tick(database)) == ([], None)
+    assert stored(database)[0] == []
 
 
 @only("postgresql", awaits=True)

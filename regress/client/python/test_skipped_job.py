@@ -66,10 +66,13 @@ async def test_a_due_job_inside_the_skipped_one_may_write(open_app, stage):
             with app.session.once("app", "hourly", 1) as hourly:
                 await app.execute(WRITE % 2)
                 async with app.once():
-                    with unchecked():
-                        await app.execute(WRITE % 100)
                     with hourly.use():
                         await app.execute(WRITE % 3)
+            with pytest.raises(fencedb.FenceError, match="not done, because the hook .* skipped"):
+                with app.session.once("app", "hourly", 2):
+                    async with app.once():
+                        with unchecked():
+                            await app.execute(WRITE % 100)
             with unchecked():
                 await app.execute(WRITE % 100)
     stage.stored("1 2 3")

@@ -350,7 +350,7 @@ def test_the_async_methods_are_checked(place, db, objects, table):
     assert table.get() == 101
 
 
-def test_for_a_job_it_is_a_failed_write(objects, table, stage, session):
+def test_for_a_job_a_later_statement_must_succeed(objects, table, stage, session):
     first, second = objects.order_by("id")
     table.set("cents = 100")
     with pytest.raises(fencedb.FenceError, match="is not done, because .* StaleObject"):
@@ -362,3 +362,8 @@ def test_for_a_job_it_is_a_failed_write(objects, table, stage, session):
             add(first)
         add(second)
     stage.done("a")
+    with session.once("app", "b", 1):
+        with stale():
+            add(first)
+        first.refresh_from_db()
+    stage.done("b")

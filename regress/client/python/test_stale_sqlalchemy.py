@@ -493,7 +493,7 @@ def test_a_pickle_has_no_noted_value(orm, models, table, own):
     assert table.get() == 1
 
 
-def test_for_a_job_it_is_a_failed_write(orm, models, table, stage, session):
+def test_for_a_job_a_later_statement_must_succeed(orm, models, table, stage, session):
     wallet = orm.get(models.Wallet, 1)
     table.set("cents = 100")
     with (pytest.raises(fencedb.FenceError, match="is not done, because .* StaleObject"),
@@ -503,3 +503,12 @@ def test_for_a_job_it_is_a_failed_write(orm, models, table, stage, session):
             orm.commit()
         orm.rollback()
     stage.due("a")
+    orm.refresh(wallet)
+    table.set("cents = 200")
+    with session.once("app", "a", 1):
+        wallet.cents += 1
+        with stale():
+            orm.commit()
+        orm.rollback()
+        orm.refresh(wallet)
+    stage.done("a")

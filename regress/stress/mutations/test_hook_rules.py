@@ -8,8 +8,9 @@ def shared(case):
 
 
 CALL, STATE = "_hook/assert_statement.py", "_hook/transaction_state.py"
-PIPELINE = "_hook/pipeline_psycopg.py"
+PIPELINE, END, JOB = "_hook/pipeline_psycopg.py", "_hook/end_of_block.py", "_lease/job.py"
 VERDICT, PERIODIC = "python/test_job_verdict.py", "python/test_periodic.py"
+ONCE, EARLY_END = "python/test_once.py", "python/test_early_end.py"
 # rule: (file, what stands there, what is put in its place, the test)
 RULES = {
     "assertion": (CALL, "for ownership in self.unasserted():\n            transaction =",
@@ -23,27 +24,35 @@ RULES = {
                            ("python/test_pipeline.py", "waits_for_a_standby")),
     "cancel in a pipeline": (PIPELINE, "pgconn.send_flush_request()", "pass",
                              shared("a_loss_cancels")),
-    "savepoint": (STATE, "return is_later", "return True", shared("asserts_again")),
-    "writable again": (CALL, "elif one.is_read_only() and", "elif False and",
-                       shared("writable_again")),
+    "savepoint": (STATE, "return bool(self._savepoints)", "return True", shared("asserts_again")),
+    "writable again": (CALL, "and may_be_writable", "and False", shared("writable_again")),
     "silent rollback": (CALL, "status == INERROR", "False", shared("silent_rollback")),
     "ended block": ("_hook/current_block.py", "self.ended = True\n        self.flushes",
                     "self.flushes", shared("outlives_its_block")),
     "swallowed": (CALL, "self.remember(explained)", "pass", shared("has_replaced")),
-    "a read makes up for nothing": (STATE, " and self._replaces_earlier:", ":",
-                                    shared("none_of_its_writes")),
-    "a committed write": ("_transaction/job_verdict.py", "if job.has_committed_write:",
-                          "if False:", shared("bills_each_customer")),
-    "an undone write": (STATE, "_, self._has_changed_rows = self._savepoints[-1]", "pass",
-                        shared("with_seed")),
-    "failure in a savepoint": (STATE, " or is_write())", ")", shared("every_write_fails")),
-    "hidden write": (STATE, "self._may_hide_write or may_hide_write()", "False",
-                     shared("forgives_a_failure")),
-    "row count": ("_hook/changed_rows.py", "<= 0:", "< -1:", shared("with_seed")),
-    "the hook's failures only": ("_transaction/job_steps.py", "fail(Result.FAILED)",
-                                 "fail(Result.FORGIVABLE)", (VERDICT, "the_other_ways")),
-    "left open": (STATE, "self._failure = Result.FAILED", "pass", (VERDICT, "given_up")),
-    "mark": ("_hook/end_of_block.py", "not isinstance(transaction, HookedTransaction):\n"
+    "finish is noted first": ("_transaction/of_application.py", "job.has_called_finish = True",
+                              "job.has_called_finish = connection is not None",
+                              (ONCE, "a_finish_that_fails and sqlite3")),
+    "finish decides": (JOB, '"failed" if self.has_called_finish else ""', '""',
+                       (ONCE, "a_finish_that_fails and sqlite3")),
+    "enclosing key": (END, "block.require()", "pass", (VERDICT, "an_enclosing_key")),
+    "cancellation": (JOB, "self.keep_due(CANCELLED)", "pass", (VERDICT, "cancelled_job and True")),
+    "open wrap": (END, "job.keep_due(STILL_OPEN)", "pass", (ONCE, "a_wrapped and False")),
+    "unflushed": ("_hook/adapter_sqlalchemy_orm.py", "job.keep_due(UNFLUSHED)", "pass",
+                  ("python/test_hook_sqlalchemy.py", "which_it_cannot_flush")),
+    "aborted": (END, "if one.has_run_statement:", "if False:", shared("an_aborted_transaction")),
+    "first statement": (END, "if one.has_run_statement:", "if True:",
+                        shared("an_aborted_transaction")),
+    "aborted after assert_on": (END, "await joined.is_aborted()", "False",
+                                (ONCE, "an_aborted and asyncpg")),
+    "the hook's own error": (CALL, "hook_has_failed(error) if", "error if",
+                             shared("only_the_hook_has_caused")),
+    "stale object": (JOB, "self.keep_due(STALE)", "pass",
+                     ("python/test_stale_django.py", "for_a_job")),
+    "caught error": (JOB, " and sqlstate not in DUPLICATES", "", shared("a_duplicate_or")),
+    "lent file": ("_transaction/of_owner.py", "await self.connection.run(sql.LEND, (), 0)", "pass",
+                  (EARLY_END, "sqlites_own_rollback")),
+    "mark": (END, "not isinstance(transaction, HookedTransaction):\n"
              "            await mark_now(ownership, job, transaction)",
              "True:\n            await mark_now(ownership, job, None)", shared("decides_it")),
     "progress": (CALL, "block.ownership.lease.progress.restart()", "pass", shared("is_progress")),

@@ -1,5 +1,6 @@
 """The connections of a session, which are opened on demand and again after they broke."""
 import gc
+import logging
 import math
 import threading
 import weakref
@@ -9,9 +10,9 @@ from typing import Any
 
 from .._clock import now
 from .._errors import ConnectionLost, Locked
-from .._logger import LONG_WAIT, warn
+from .._logger import LONG_WAIT, log_event, warn
 from .._runtime import Detached, GiveUp, Runtime, never
-from .._timing import (FURTHER_CONNECTIONS, GROWTH_PAUSE, IDLE_LIMIT, PING_AFTER, PING_DEADLINE,
+from .._timing import (GROWTH_PAUSE, IDLE_LIMIT, PING_AFTER, PING_DEADLINE, QUEUE_NOTICE,
                        call_deadline, growth_pause_after_break)
 from .connect_calls import ConnectCalls
 from .connection import Connection, first
@@ -35,11 +36,6 @@ async def twice[Result](call: Callable[[], Awaitable[Result]]) -> Result:
         if not is_transient(error):
             raise
     return await call()
-
-
-def is_pooled(connection: Connection) -> bool:
-    """Whether it is from the application's pool, whose other users may be waiting for it."""
-    return bool(getattr(connection.db, "_pool", None))
 
 
 class Pool:
@@ -70,6 +66,7 @@ class Pool:
         self.growing: Detached | None = None
         self.interrupted: set[Connection] = set()  # whose calls have ended before their statements
         self.told = False  # of a long wait, since the line was last empty
+        self.has_told_of_queue = single  # The session of one key has no max_connections.
 
     def create(self) -> Connection:
         if not self.sqlite:
@@ -84,8 +81,6 @@ class Pool:
                                                               asked_at):
                 self.sqlite = True
                 self.renewing = self.create()  # the thread that renews opens it
-            elif not (self.sqlite or self.single or is_pooled(self.renewing)):
-                self.slots.most_shared = self.slots.most_shared or FURTHER_CONNECTIONS
             await self.give(await self.take(0, give_up))
         except BaseException:
             await self.renewing.close()
@@ -189,6 +184,8 @@ class Pool:
             if request.takes_main:
                 if now() >= began + limit and (now() >= self.answered_at + limit or give_up()):
                     raise ConnectionLost("the database did not answer another call in time")
+                if now() >= began + QUEUE_NOTICE:
+                    self.tell_of_queue()
             elif give_up():
                 raise ConnectionLost("no connection was free while the key was owned")
             elif now() >= began + LONG_WAIT and not self.told:
@@ -203,6 +200,15 @@ class Pool:
             await self.runtime.sleep(0.25, request.sleepers, lambda: self.slots.serve(request))
         return connection
 
+    def tell_of_queue(self) -> None:
+        """While the connection is being opened, or in an outage, more of them would not help."""
+        if not self.has_told_of_queue and self.main.db and self.outage.began is None:
+            self.has_told_of_queue = True
+            log_event(logging.WARNING, "calls-queued", {"label": self.outage.label},
+                      "a call has waited %s s for a connection behind other calls of this session;"
+                      " if many callers share the session, raise max_connections",
+                      f"{QUEUE_NOTICE:g}")
+
     def may_grow(self) -> bool:
         in_outage = self.dialer.pause and now() < self.dialer.next_at + GROWTH_PAUSE
         return (self.slots.has_room() and (not self.growing or self.growing.ended)
@@ -210,7 +216,7 @@ class Pool:
 
     def needs_growth(self) -> bool:
         # Without its synchronous standby, the server keeps the backend of each call that has hung.
-        for_calls = now() >= self.grow_for_calls_at
+        for_calls = self.slots.limited and now() >= self.grow_for_calls_at
         unserved = sum(not one.connection and (for_calls or not one.takes_main)
                        for one in self.slots.line[:])
         return not (self.is_refused() or self.closed) and unserved > self.slots.count_idle()
@@ -270,9 +276,8 @@ class Pool:
                     self.grow_for_calls_at = now() + self.pause_after_break
             else:
                 self.answered_at = now()
-                if self.slots.most_shared and not self.sqlite and connection.in_transaction():
+                if not self.sqlite and connection.in_transaction():
                     self.interrupted.add(connection)
-            connection.busy = False  # so that it counts as idle
             if not self.keeps(connection):
                 await connection.close()
         finally:
@@ -286,10 +291,7 @@ class Pool:
             return not self.closed and connection is getattr(self.local, "connection", None)
         if connection not in self.slots.all():  # it has been replaced
             return False
-        if now() < self.keep_at and connection in self.slots.shared:
-            return False
-        return not (is_pooled(connection) and connection in self.slots.spare
-                    and self.slots.has_too_many_idle())
+        return not (now() < self.keep_at and connection in self.slots.shared)
 
     async def close_idle(self, connections: list[Connection], since: float = math.inf) -> None:
         request = Request(self.slots.caller())
@@ -303,7 +305,7 @@ class Pool:
 
     async def close_surplus(self) -> None:
         with suppress(Exception):  # of the application's pool, which must not end the renewals
-            await self.close_idle(self.slots.surplus(), since=now() - IDLE_LIMIT)
+            await self.close_idle(self.slots.further(), since=now() - IDLE_LIMIT)
 
     def note_writing(self, is_open: Callable[[], object]) -> None:
         """This thread may hold the SQLite file's write lock for as long as `is_open()`."""

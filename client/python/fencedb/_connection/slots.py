@@ -2,7 +2,7 @@
 
 A slot is a Connection, whether or not it is open. Nothing here takes a lock, because a signal
 handler may release a key at any point: a claim is one step, and only the first in the line acts."""
-import math
+import sys
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from contextvars import ContextVar
@@ -11,7 +11,6 @@ from .._runtime import Runtime, wake
 from .connection import Connection
 from .postgresql import PostgresConnection
 
-MOST_KEPT = 2  # connections that stay open after a burst of transactions
 enclosing: ContextVar[tuple[Request, ...]] = ContextVar("fencedb_transactions", default=())
 
 
@@ -28,10 +27,11 @@ class Slots:
     def __init__(self, runtime: Runtime, max_connections: int | None) -> None:
         self.runtime = runtime
         self.limited = bool(max_connections)
-        self.most_shared = max_connections - 2 if max_connections else 0
+        self.most_for_calls = max_connections - 2 if max_connections else 0  # besides `main`
+        self.most_shared = self.most_for_calls or sys.maxsize
         self.main: Connection = PostgresConnection(runtime)  # kept for calls
-        self.shared: list[Connection] = []  # by calls and transactions
-        self.spare: list[Connection] = []  # for transactions that no limit holds back
+        self.shared: list[Connection] = []  # by transactions, and under a limit by calls too
+        self.spare: list[Connection] = []  # for transactions that exceed the limit
         self.users: dict[Connection, Request] = {}
         self.line: list[Request] = []
 
@@ -51,14 +51,14 @@ class Slots:
         return self.claim(request, (one for one in among if one.db))
 
     def claim_closed(self, request: Request, among: list[Connection]) -> Connection | None:
-        most = self.most_shared if among is self.shared else math.inf
+        most = self.most_shared if among is self.shared else sys.maxsize
         while not self.claim(request, (one for one in among if not one.db)) and len(among) < most:
             among.append(PostgresConnection(self.runtime))
             del self.shared[self.most_shared:]  # two threads may have added the last one
         return request.connection
 
     def claim_at_once(self, request: Request) -> Connection | None:
-        may_share = not self.line
+        may_share = not (self.limited and self.line)
         return (may_share and self.claim_open(request, self.shared)
                 or self.claim_open(request, self.spare)
                 or may_share and self.claim_closed(request, self.shared)
@@ -69,7 +69,7 @@ class Slots:
         if not request.takes_main:
             # A transaction inside another must not wait, or two of them would wait for ever.
             outer = [one for one in enclosing.get() if one.connection]
-            request.never_waits |= bool(outer) or not self.most_shared
+            request.never_waits |= bool(outer)
             request.may_exceed = request.never_waits or not (self.limited or is_refused)
             enclosing.set((*outer, request))
         if not request.may_exceed:
@@ -85,20 +85,17 @@ class Slots:
             return self.claim_at_once(request)
         if request is self.first_call() and self.claim(request, [self.main]):
             return self.main
-        if request in self.line[:1] and not self.claim_open(request, self.for_line()):
+        may_share = request in self.line[:1] and (self.limited or not request.takes_main)
+        if may_share and not self.claim_open(request, self.shared):
             # With no connection to wait for, a transaction must learn why none can be opened.
-            if not (request.takes_main or any(one.db or one.busy for one in self.for_line())):
+            if not (request.takes_main or any(one.db or one.busy for one in self.shared)):
                 self.claim_closed(request, self.shared)
         return request.connection
-
-    def for_line(self) -> list[Connection]:
-        """The further connections that those in the line may take."""
-        return self.shared + self.spare if self.most_shared and not self.limited else self.shared
 
     def can_wait(self, request: Request) -> bool:
         """Whether a transaction that could not log in has an open connection to wait for."""
         return (not (request.takes_main or request.never_waits)
-                and any(one.db for one in self.for_line()))
+                and any(one.db for one in self.shared))
 
     def leave_line(self, request: Request) -> None:
         with suppress(ValueError):
@@ -142,13 +139,8 @@ class Slots:
     def count_idle(self) -> int:
         return sum(bool(one.db) and one not in self.users for one in self.shared)
 
-    def has_too_many_idle(self) -> bool:
-        return sum(bool(one.db) and not one.busy for one in self.spare) > MOST_KEPT
-
-    def surplus(self) -> list[Connection]:
-        """Those that are not kept when they are idle."""
-        kept = [one for one in self.shared or self.spare if one.db][:MOST_KEPT]
-        return [one for one in self.shared + self.spare if one.db and one not in kept]
+    def further(self) -> list[Connection]:
+        return self.shared + self.spare
 
     def all(self) -> list[Connection]:
-        return [self.main, *self.shared, *self.spare]
+        return [self.main, *self.further()]

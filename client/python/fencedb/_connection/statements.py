@@ -43,8 +43,6 @@ CHECK = Sql("SELECT fence_check(?, ?, ?, ?)", writes=False)
 ASSERT = Sql("SELECT fence_assert(?, ?, ?, ?)")
 APPEND = Sql("SELECT fenced_append(?, ?, ?, ?, ?, ?)")
 ONCE = Sql("SELECT fence_once(?, ?, ?, ?, ?, ?, ?, ?)")
-STEP = Sql("SELECT fence_step(?, ?, ?, ?, ?), 0",
-           "SELECT fence.fence_step(?, ?, ?, ?, ?), txid_current()")
 FINISH = Sql("SELECT fence_finish(?, ?, ?, ?, ?, ?)")
 RECORD = Read("SELECT CAST(epoch AS text), CAST(writer AS text) FROM oplog_metadata"
               " WHERE namespace = ? AND key = ?")
@@ -72,12 +70,21 @@ READ = Read("SELECT idx, epoch, payload FROM oplog_read(?, ?, ?, NULL, 1000)",
 # Gives a row if the log has reached an idx, and has been trimmed through it.
 TRIMMED = Read("SELECT key FROM oplog_status WHERE namespace = ? AND key = ? AND last_idx >= ?"
                " AND coalesce(first_idx > ?, true)")
+TRIMMED_THROUGH = Read("SELECT oplog_trimmed(?, ?)")
 LAST = Read("SELECT last_idx FROM oplog_status WHERE namespace = ? AND key = ?")
+# The catalog needs no privilege, and answers even if Fence refuses every call.
+LACKS = ("NOT EXISTS (SELECT FROM pg_catalog.pg_proc WHERE proname = '{}'"
+         " AND pronamespace = to_regnamespace('fence'))")
+LACKS_TRIMMED = Read("SELECT count(*) = 0 FROM pragma_function_list WHERE name = 'oplog_trimmed'",
+                     f"SELECT {LACKS.format('oplog_trimmed')}")
 
 BEGIN = Sql("BEGIN IMMEDIATE", "BEGIN")
 BEGIN_READ_COMMITTED = Sql("BEGIN IMMEDIATE", "BEGIN ISOLATION LEVEL READ COMMITTED")
 COMMIT = Sql("COMMIT")
 ROLLBACK = Sql("ROLLBACK")
+# Only SQLite gets these. Releasing the savepoint ends the loan.
+SAVEPOINT, RELEASE_SAVEPOINT = Sql("SAVEPOINT fence_owner"), Sql("RELEASE fence_owner")
+LEND = Sql("SELECT fence_config('lent', 1)")
 
 
 def begin(db: Any) -> Sql:
@@ -95,9 +102,6 @@ TRIES = {poll: Sql("", f"SELECT answer FROM {poll.marked.removeprefix('SELECT ')
          for poll in (CAMPAIGN, ONCE)}
 IS_DISTRIBUTED = ("EXISTS (SELECT FROM pg_catalog.pg_class WHERE relname = 'distributed'"
                   " AND relnamespace = to_regnamespace('fence_internal'))")
-# The catalog needs no privilege, and answers even if Fence refuses every call.
-LACKS = ("NOT EXISTS (SELECT FROM pg_catalog.pg_proc WHERE proname = '{}'"
-         " AND pronamespace = to_regnamespace('fence'))")
 # Every release has fence_version, and those from 0.4.0 on have fence_once.
 GREET = Read("SELECT current_setting('transaction_isolation') = 'read committed',"
              f" current_setting('transaction_read_only') = 'on', {LACKS.format('fence_version')},"
@@ -105,23 +109,17 @@ GREET = Read("SELECT current_setting('transaction_isolation') = 'read committed'
              " NOT has_schema_privilege(to_regnamespace('fence'), 'USAGE')")
 PING = Read("SELECT 1")
 DISTRIBUTED = Read(f"SELECT {IS_DISTRIBUTED}")
-BACKEND = Read("", "SELECT pg_backend_pid()::int8, txid_current()")
 # Fence comes first, because the SQL edition's short path needs a transaction that has no ID yet.
-ASSERT_WITH_ID = Sql("", "SELECT fence.fence_assert(?, ?, ?, ?)::text, txid_current()")
 ASSERT_WITH_BACKEND = Sql("", "SELECT fence.fence_assert(?, ?, ?, ?)::text,"
                               " pg_backend_pid()::int8, txid_current()")
 # A read-only transaction gets no row. A driver's flag would miss a SET TRANSACTION or a standby.
-ASSERT_IF_WRITABLE, STEP_IF_WRITABLE = (
-    Sql("", f"SELECT fence.{call}::text, pg_backend_pid()::int8, txid_current()"
-            " WHERE current_setting('transaction_read_only') = 'off'")
-    for call in ("fence_assert(?, ?, ?, ?)", "fence_step(?, ?, ?, ?, ?)"))
+ASSERT_IF_WRITABLE = Sql("", f"{ASSERT_WITH_BACKEND.marked}"
+                             " WHERE current_setting('transaction_read_only') = 'off'")
 # Whether a backend's transaction has written, apart from its assertions. Each of those takes a
 # transaction ID, so only the locks tell. A table that it has created or dropped may have no row.
-# The process ID 0 stands for the backend that runs the query.
 HAS_WRITTEN = Read("", "SELECT EXISTS (SELECT FROM pg_catalog.pg_locks AS l"
                        " LEFT JOIN pg_catalog.pg_class AS c ON c.oid = l.relation"
-                       " WHERE l.pid = coalesce(nullif(?, 0), pg_catalog.pg_backend_pid())"
-                       " AND l.locktype IN ('relation', 'object')"
+                       " WHERE l.pid = ? AND l.locktype IN ('relation', 'object')"
                        " AND l.mode NOT IN ('AccessShareLock', 'RowShareLock', 'SIReadLock')"
                        " AND (c.relkind IN ('i', 'S', 't') OR c.relname = 'assertion'"
                        " AND c.relnamespace = to_regnamespace('fence_internal')) IS NOT TRUE)")
@@ -134,7 +132,6 @@ SUCCESSOR = Read("", "SELECT next_label, next_epoch FROM fence.fence_history"
 # These fail in any later transaction, on PostgreSQL with 22P02. Plain SQL has no RAISE.
 SAME_TRANSACTION = Read("", "SELECT CASE WHEN txid_current() = ? THEN '0'"
                             " ELSE 'the transaction of fencedb has ended early' END::int8")
-SAVEPOINT, RELEASE_SAVEPOINT = Sql("SAVEPOINT fence_owner"), Sql("RELEASE fence_owner")
 # What the owner's open transaction waits for. After SET ROLE, only its locks may be visible.
 WAITS_FOR = Read("SELECT 'process ' || pid || CASE WHEN cardinality(blockers) > 0"
                  " THEN ' waits for a lock of process ' || array_to_string(blockers, ' or ')"
@@ -144,6 +141,7 @@ WAITS_FOR = Read("SELECT 'process ' || pid || CASE WHEN cardinality(blockers) > 
                  " WHERE namespace = ? AND key = ? AND state = 'current'"
                  " ORDER BY cardinality(blockers) DESC, since LIMIT 1")
 STATUS = Read("SELECT txid_status(?)")
+BACKEND = Read("", "SELECT 1::int8 FROM pg_catalog.pg_stat_activity WHERE pid = ?")
 # Ends the statement of a transaction whose connection was cut, and so frees its locks.
 # Not libpq's cancel request, which has no deadline. The ID keeps it from any later transaction.
 # The process belongs to the login, whose rights another role may lack, so this statement drops it.

@@ -174,12 +174,6 @@ def roll_back_to(wrapper: Any, own: Own, sid: str) -> None:
     savepoints_of(wrapper).return_to(sid)
 
 
-def close(wrapper: Any, own: Own) -> None:
-    if wrapper.connection is not None:
-        state_of(wrapper).note_left_open()
-    roll_back(wrapper, own)
-
-
 class Callback:
     """A callback of on_commit. It runs in the scopes in which it was registered, except for the
     blocks that its transaction has outlasted, whose keys the commit has released."""
@@ -226,8 +220,8 @@ def destroy_test_db(creation: Any, own: Own, *arguments: Any, **options: Any) ->
 
 REPLACED: dict[str, Own] = {
     "connect": connect, "_prepare_cursor": prepare_cursor, "_commit": commit,
-    "_rollback": roll_back, "_close": close, "on_commit": on_commit, "_savepoint": set_savepoint,
-    "_savepoint_rollback": roll_back_to}
+    "_rollback": roll_back, "_close": roll_back, "on_commit": on_commit,
+    "_savepoint": set_savepoint, "_savepoint_rollback": roll_back_to}
 
 
 def replace(kind: Any, name: str, way: Own, alias_of: Callable[[Any], str]) -> None:

@@ -10,6 +10,7 @@ from .._connection import statements as sql
 from .._connection.connection import ENDED, HOOKED
 from .._connection.postgresql import ACTIVE, IDLE
 from .._errors import FenceError
+from .._lease.job import Job
 from .._runtime import Tasks, Turn, run_blocking
 from .._transaction.control import COMMIT, ROLLBACK, STATEMENT, Control, Kind
 from .._transaction.ended_early import final_after_commit
@@ -17,18 +18,20 @@ from .._transaction.ownership import Ownership
 from .._transaction.watched_connection import WatchedConnection
 from .assert_statement import HookedCall
 from .connection_state import HookedConnection
-from .current_block import Block, current_blocks
+from .current_block import Block, current_blocks, hook_has_failed
 from .pipeline_psycopg import can_pipeline
-from .transaction_state import WrappedTransaction
+from .transaction_state import FencedTransaction
+
+LATE_CURSOR = "the cursor's connection has been returned to its pool"
 
 
 def refuse_late_cursor() -> None:
-    raise FenceError("the cursor's connection has been returned to its pool")
+    raise FenceError(LATE_CURSOR)
 
 
 def refuse_late_cursor_in_block() -> None:
     if current_blocks():
-        refuse_late_cursor()
+        raise hook_has_failed(FenceError(LATE_CURSOR))
 
 
 class PsycopgConnection(HookedConnection, WatchedConnection):
@@ -45,12 +48,19 @@ class PsycopgConnection(HookedConnection, WatchedConnection):
         super().__init__(db, require_owner)
         self.owner = owner
         if owner:
-            self.transaction_class = WrappedTransaction
+            self.transaction_class = FencedTransaction
             owner.note_hooked_use()
+            if owner.job:
+                owner.job.wrapped.add(self)
         # It keeps one thread's or task's statement out of another's own transaction.
         self.turn = type(self).create_turn()
         self.sent: Counter[Kind] = Counter()
         self.watch(db)
+
+    def remove(self) -> None:
+        super().remove()
+        if self.owner and self.owner.job:
+            self.owner.job.wrapped.discard(self)
 
     def begin_statement(self, call: object, kind: Kind) -> None:
         super().begin_statement(call, kind)
@@ -61,11 +71,13 @@ class PsycopgConnection(HookedConnection, WatchedConnection):
 
     def give_back(self, putconn: Callable[[], Any]) -> Any:
         self.remove()
-        self.note_left_open()
         return self.call(ROLLBACK, putconn) if self.transactions() and not self.owner else putconn()
 
     def blocks(self) -> list[Block]:
         return [Block(self.owner)] if self.owner else current_blocks()
+
+    def jobs(self) -> list[Job]:
+        return [] if self.owner else super().jobs()
 
     def classify(self, query: Any) -> Control:
         control = super().classify(query)
@@ -122,14 +134,11 @@ class TransactionBlock:
     @contextmanager
     def body(self) -> Iterator[None]:
         """Notices that the application has ended the transaction in SQL."""
-        hooked = self.hooked
         try:
             yield
             if self.is_outermost and self.has_sent(Kind.ROLLBACK):
                 raise FenceError(ENDED)
         except Exception as error:
-            if hooked.owner and self.is_outermost and not hooked.transactions():
-                hooked.owner.attempt()
             if self.has_sent(Kind.COMMIT):
                 raise final_after_commit(error)
             raise

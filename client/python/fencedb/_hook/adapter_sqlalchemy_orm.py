@@ -16,6 +16,7 @@ from .copies import IMPORTED_TWICE, THIS_COPY, is_in_foreign_block
 from .current_block import Block, current_blocks, refusal_of_skipped_job
 
 HOOK = f"_fence_hook_{THIS_COPY}"  # A hooked dialect has this attribute.
+UNFLUSHED = "a Session has changes that the block's end cannot flush; commit them inside the block"
 # Each Session maps the state of a changed object to the blocks in which it was changed.
 changes: weakref.WeakKeyDictionary[Any, weakref.WeakKeyDictionary[Any, set[Block]]] = (
     weakref.WeakKeyDictionary())
@@ -82,7 +83,8 @@ async def flush(block: Block, reference: weakref.ref[Any], user: object, awaits:
     is_free = (user is worker() or is_ended_thread(user)
                or isinstance(user, asyncio.Task) and user.done())
     if not is_free or dialect.is_async and not awaits:
-        block.ownership.attempt()  # `refuse_late` will refuse the changes, so a job is not done.
+        if job := block.ownership.job:  # `refuse_late` will refuse the changes.
+            job.keep_due(UNFLUSHED)
     elif dialect.is_async:
         await import_module("sqlalchemy.util").greenlet_spawn(session.flush)
     else:

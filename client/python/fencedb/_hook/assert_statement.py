@@ -1,6 +1,5 @@
 """Asserts the current owners before each statement of the application, and follows its result."""
-from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Awaitable, Callable
 from enum import Enum, auto
 from functools import partial
 from typing import Any
@@ -14,10 +13,9 @@ from .._transaction.application_drivers import OUTSIDE
 from .._transaction.control import Kind, is_single_query
 from .._transaction.of_owner import IGNORED, doubted
 from .._transaction.ownership import Ownership
-from .changed_rows import has_changed_rows, is_write, may_hide_write
 from .connection_state import HookedConnection
 from .copies import IMPORTED_TWICE, is_in_foreign_block
-from .current_block import raise_instead, refusal_of_skipped_job
+from .current_block import hook_has_failed, raise_instead, refusal_of_skipped_job
 from .pipeline_psycopg import Pipeline
 from .transaction_state import FencedTransaction, HookedTransaction, State
 
@@ -36,16 +34,11 @@ class Phase(Enum):
     COMMIT_SENT = auto()  # If the connection breaks now, the outcome is unknown.
 
 
-@contextmanager
-def ignoring_driver_errors() -> Iterator[None]:
-    """It lets through what a signal's handler has raised, such as a task's time limit."""
-    try:
-        yield
-    except Exception as error:
-        cause = driver_error(error)
-        if not (is_of_database(cause) or isinstance(cause, ConnectionError)
-                or type(cause).__module__.startswith(("asyncpg", "sqlalchemy"))):
-            raise
+def is_of_driver(error: Exception) -> bool:
+    """False for what a signal's handler has raised, such as a task's time limit."""
+    cause = driver_error(error)
+    return (is_of_database(cause) or isinstance(cause, ConnectionError)
+            or type(cause).__module__.startswith(("asyncpg", "sqlalchemy")))
 
 
 def through_hook[Result](
@@ -131,33 +124,34 @@ class HookedCall:
         return list(dict.fromkeys(block.ownership for block in self.blocks
                                   if not self.connection.transaction_of(block.ownership)))
 
+    def blame_hook[Error: BaseException](self, error: Error) -> Error:
+        """A job may catch any error of `Owner.wrap`, whose connections name no jobs."""
+        return hook_has_failed(error) if self.connection.jobs() else error
+
     async def before(self) -> None:
         connection, kind = self.connection, self.kind
         if self.is_mixed:
             self.kind = Kind.STATEMENT
-            raise FenceError(MIXED)
+            raise self.blame_hook(FenceError(MIXED))
+        # Each of these can make a transaction writable again, so it must assert anew.
+        may_be_writable = kind in (Kind.SETTING, Kind.RELEASE, Kind.ROLLBACK_TO)
         for one in connection.transactions():
-            if connection.status() == IDLE:
-                one.after_unseen_end()
-                await connection.end_transactions([one])
-            elif one.is_read_only() and kind in (Kind.SETTING, Kind.RELEASE, Kind.ROLLBACK_TO):
-                # Each of these can make the transaction writable again, so it must assert anew.
+            if connection.status() == IDLE or one.is_read_only() and may_be_writable:
                 await connection.end_transactions([one])
         if kind is Kind.COMMIT:
             await self.before_commit()
         elif kind in (Kind.ROLLBACK, Kind.ROLLBACK_TO):
-            await self.before_rollback([one for one in connection.transactions()
-                                        if kind is Kind.ROLLBACK
-                                        or not one.return_to(self.savepoint)])
+            self.before_rollback([one for one in connection.transactions()
+                                  if kind is Kind.ROLLBACK or not one.return_to(self.savepoint)])
         elif kind not in (Kind.BEGIN, Kind.SETTING, Kind.RELEASE):
             await self.before_statement()
 
     async def before_statement(self) -> None:
         connection, kind = self.connection, self.kind
         if is_in_foreign_block():
-            raise SetupError(IMPORTED_TWICE)
+            raise self.blame_hook(SetupError(IMPORTED_TWICE))
         if kind is Kind.STATEMENT and (refusal := refusal_of_skipped_job()):
-            raise refusal
+            raise self.blame_hook(refusal)
         if kind is Kind.STATEMENT and connection.lacks_owner():
             raise Refused(NO_OWNER)
         if self.unasserted():
@@ -181,17 +175,14 @@ class HookedCall:
                 if self.phase is Phase.BEGUN:
                     await connection.begin()
                 await self.assert_owners()
-            if kind is Kind.STATEMENT:
-                for transaction in connection.transactions():
-                    transaction.before_statement()
 
-    async def assert_owners(self, at_commit: bool = False) -> None:
+    async def assert_owners(self) -> None:
         connection = self.connection
         for ownership in self.unasserted():
             transaction = connection.transaction_class(connection, ownership)
             try:
                 connection.add_transaction(transaction)
-                await transaction.send_assertion(at_commit)
+                await transaction.send_assertion()
                 await connection.settle()
                 if connection.status() == IDLE:  # The SQL edition may not object to that.
                     raise FenceError(OUTSIDE)
@@ -202,11 +193,8 @@ class HookedCall:
     def connection_for_pipeline(self) -> Any:
         if self.kind is not Kind.STATEMENT or not (owners := self.unasserted()):
             return None
-        for one in owners:
-            # After a failure, a job must ask before its COMMIT whether the statement has written.
-            if one.session.pool.sqlite or (self.phase is Phase.BEGUN and one.job
-                                           and one.job.needs_write_after(one.job.steps())):
-                return None
+        if any(one.session.pool.sqlite for one in owners):
+            return None
         db = self.connection.to_pipeline(self.cursor, self.sender)
         return db if db and is_single_query(self.query, db) else None
 
@@ -215,11 +203,7 @@ class HookedCall:
             self.pipelined.append(HookedTransaction(self.connection, ownership))
             self.connection.add_transaction(self.pipelined[-1])
         assertions = [(*one.assertion(), one.note_answer) for one in self.pipelined]
-        commits = self.phase is Phase.BEGUN
-        questions = [(sql.HAS_WRITTEN, (0,), one.note_locks) for one in self.pipelined
-                     if commits and one.ownership.lacks_write()
-                     and may_hide_write(None, self.query, db) and not is_write(self.query, db)]
-        self.pipeline = Pipeline(db, assertions, questions, commits)
+        self.pipeline = Pipeline(db, assertions, commits=self.phase is Phase.BEGUN)
         self.pipeline.install()
 
     def unanswered(self) -> list[FencedTransaction]:
@@ -248,27 +232,25 @@ class HookedCall:
                 block.require()
         if status == INERROR:  # Every driver would report the rollback as a success.
             raise FenceError(IGNORED)
-        await self.assert_owners(at_commit=True)
+        await self.assert_owners()
         self.ending = connection.transactions()
         for one in self.ending:
             await one.before_commit()
         self.phase = Phase.COMMIT_SENT
 
-    async def before_rollback(self, ending: list[FencedTransaction], may_ask: bool = True) -> None:
+    def before_rollback(self, ending: list[FencedTransaction]) -> None:
         self.ending = ending
         for one in ending:
-            with ignoring_driver_errors():  # The rollback must be sent although a query has failed.
-                await one.before_rollback(may_ask)
+            one.begin_ending()
 
     async def after(self) -> None:
         connection = self.connection
         connection.note_result(None)
         for block in self.blocks:
             block.ownership.lease.progress.restart()
-            if self.kind is Kind.STATEMENT and (own := connection.transaction_of(block.ownership)):
-                own.after_statement(
-                    partial(has_changed_rows, self.cursor, self.query, connection.db),
-                    partial(may_hide_write, self.cursor, self.query, connection.db))
+        if self.kind is Kind.STATEMENT:
+            for job in connection.jobs():
+                job.lacks_stale_save = False
         if self.phase is Phase.BEGUN:
             await self.commit_own_transaction()
         elif self.pipeline and self.pipeline.commits:
@@ -280,7 +262,9 @@ class HookedCall:
             for one in self.ending:
                 one.after_commit()
         for one in connection.transactions():
-            if self.kind is Kind.SAVEPOINT:
+            if self.kind is Kind.STATEMENT:
+                one.has_run_statement = True
+            elif self.kind is Kind.SAVEPOINT:
                 one.set_savepoint(self.savepoint)
             elif self.kind is Kind.RELEASE:
                 one.release_savepoint(self.savepoint)
@@ -314,12 +298,8 @@ class HookedCall:
         connection.note_result(error)
         if self.kind in (Kind.ROLLBACK, Kind.ROLLBACK_TO):
             return
-        for ownership in self.unasserted():
-            connection.transaction_class.note_unasserted_error(ownership, error)
-        for one in connection.transactions():
-            # psycopg needs a sound connection to compose a query, and a break is a failure anyway.
-            one.after_error(error, lambda: connection.status() != BROKEN
-                            and is_write(self.query, connection.db))
+        for job in connection.jobs():
+            job.note_failure(sqlstate(driver_error(error)))
         if self.phase is not Phase.NONE or self.kind is Kind.COMMIT:
             await self.roll_back(error)
         elif self.blocks:
@@ -330,11 +310,13 @@ class HookedCall:
         connection = self.connection
         connection.forget_abort()
         if sqlstate(driver_error(error)) in ("25001", "2D000"):
-            error.add_note(NEEDS_UNFENCED)
+            self.blame_hook(error).add_note(NEEDS_UNFENCED)
         try:
-            await self.before_rollback(connection.transactions(), isinstance(error, Exception))
-            with ignoring_driver_errors():
-                await connection.roll_back()
+            self.before_rollback(connection.transactions())
+            await connection.roll_back()
+        except Exception as failure:
+            if not is_of_driver(failure):
+                raise
         finally:
             # An application in autocommit would take its next statements for committed.
             if self.kind is not Kind.COMMIT and connection.status() != IDLE:

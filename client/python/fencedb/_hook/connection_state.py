@@ -6,12 +6,13 @@ from .._connection import statements as sql
 from .._connection.postgresql import BROKEN, IDLE, INERROR
 from .._current import scopes
 from .._errors import SetupError
+from .._lease.job import Job
 from .._runtime import Wait
 from .._transaction.application_drivers import Joined
 from .._transaction.control import Control, Kind, classify
 from .._transaction.ownership import Ownership
 from .copies import is_in_foreign_block
-from .current_block import Block, current_blocks, refusal_of_skipped_job
+from .current_block import Block, current_blocks, current_jobs, refusal_of_skipped_job
 from .transaction_state import FencedTransaction, HookedTransaction
 
 READY = 1  # This is psycopg2's status while it believes that no transaction is open.
@@ -49,11 +50,6 @@ class HookedConnection:
                 del self._transactions[one.ownership]
         for one in ended:
             await one.end()
-
-    def note_left_open(self) -> None:
-        """Call before the connection is closed, or given back to its pool."""
-        for one in self.transactions():
-            one.note_left_open()
 
     def has_owned_transaction(self) -> bool:
         return bool(self._transactions) or self._was_aborted_under_owner
@@ -98,6 +94,10 @@ class HookedConnection:
 
     def blocks(self) -> list[Block]:
         return current_blocks()
+
+    def jobs(self) -> list[Job]:
+        """Returns the jobs that hear of its statements' results."""
+        return current_jobs()
 
     def classify(self, query: Any) -> Control:
         return classify(query, self.db)

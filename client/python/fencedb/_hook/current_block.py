@@ -7,8 +7,9 @@ from .._connection import statements as sql
 from .._connection.transient_errors import ignoring_database_errors
 from .._current import Scope, scopes, visible_scopes
 from .._errors import FenceError, Refused
+from .._lease.job import Job
 from .._lease.session_state import SessionState
-from .._logger import describe, escape, warn_once
+from .._logger import describe, escape, summary, warn_once
 from .._runtime import Tasks, run_blocking
 from .._timing import RELEASE_DEADLINE
 from .._transaction.ownership import Ownership
@@ -124,6 +125,19 @@ def raise_instead(final: BaseException | None, error: BaseException | None) -> N
 def current_blocks() -> list[Block]:
     """Returns the blocks inside the innermost `unfenced`. The outermost comes first."""
     return [one for one in visible_scopes() if isinstance(one, Block)]
+
+
+def current_jobs() -> list[Job]:
+    return [job for block in current_blocks() if (job := block.ownership.job)]
+
+
+def hook_has_failed[Error: BaseException](error: Error) -> Error:
+    """Takes the error of a statement that would run in `unfenced`. It keeps the current jobs due,
+    because a job that catches it would otherwise be done without that statement's work."""
+    for job in current_jobs():
+        job.keep_due(f"the hook has failed one of its statements ({summary(error)}); correct that,"
+                     " or run the statement in fencedb.unfenced()")
+    return error
 
 
 def refusal_of_skipped_job() -> Refused | None:

@@ -11,19 +11,24 @@ from functools import partial
 
 from .._clock import now
 from .._connection import statements as sql
-from .._connection.postgresql import BROKEN, IDLE
+from .._connection.postgresql import BROKEN, IDLE, INERROR
 from .._connection.transient_errors import is_disconnect
-from .._errors import ConnectionLost, FenceError, Refused, UnknownOutcome
+from .._errors import ConnectionLost, FenceError, UnknownOutcome
+from .._lease.job import Job
 from .._lease.states import State
 from .._logger import describe
 from .._runtime import is_ended_thread
 from .._transaction.application_drivers import Joined
-from .._transaction.job_steps import JobSteps
-from .._transaction.job_verdict import mark, not_done, warn_of_failure
 from .._transaction.of_application import release_in, run_in
 from .._transaction.of_owner import doubted
 from .._transaction.ownership import Ownership
+from .current_block import current_blocks
 from .transaction_state import HookedTransaction
+
+SEVERAL = "the block ended with several transactions open, or the owner's own; end them inside it"
+STILL_OPEN = "a transaction that cannot carry its mark is still open; commit it inside the block"
+ABORTED = ("it has left a transaction open that is aborted; roll that back inside the block, or let"
+           " its error leave the work")
 
 
 async def end_ownership(ownership: Ownership, error: BaseException | None) -> None:
@@ -56,7 +61,6 @@ async def forget_ended(ownership: Ownership) -> None:
         gc.collect()  # That thread's scoped_session would keep its transaction, and so the key.
     for one in hooked(ownership):
         if not one.connection.is_in_call() and one.connection.status() in (IDLE, BROKEN):
-            one.after_unseen_end()
             await one.leave_owner()
 
 
@@ -68,64 +72,97 @@ def may_still_commit(ownership: Ownership, error: BaseException | None) -> bool:
     return has_caller and not lease.loss()
 
 
-async def status(ownership: Ownership, joined: Joined) -> str:
-    return str((await ownership.ask_at_end(sql.STATUS, joined.xid))[0])
+async def status(ownership: Ownership, xid: int) -> str:
+    return str((await ownership.ask_at_end(sql.STATUS, xid))[0])
 
 
 async def was_aborted(ownership: Ownership) -> bool:
     with suppress(Exception):
         return bool(ownership.lease.error and ownership.lease.error.code
-                    and await status(ownership, ownership.joined[-1]) == "aborted")
+                    and await status(ownership, ownership.joined[-1].xid) == "aborted")
     return False
+
+
+async def must_carry_mark(ownership: Ownership, job: Job, one: HookedTransaction) -> bool:
+    """An aborted transaction cannot, and keeps the job due unless its first statement failed."""
+    if one.connection.is_in_call():
+        return True
+    if one.connection.status() != INERROR:
+        if ownership.has_joined(one.txid) or (
+                await ownership.ask_at_end(sql.HAS_WRITTEN, one.pid))[0]:
+            return True
+        if await status(ownership, one.txid) != "aborted":  # Its backend may have ended unnoticed.
+            return False
+    if one.has_run_statement:
+        job.keep_due(ABORTED)
+    return False
+
+
+async def is_in_progress(ownership: Ownership, joined: Joined) -> bool:
+    """Call if the driver has a transaction open, which may be a later one than was asserted."""
+    found = await status(ownership, joined.xid)
+    if ownership.job and found != "committed" and (
+            await joined.is_aborted()
+            or found == "aborted" and not await ownership.ask_at_end(sql.BACKEND, joined.pid)):
+        ownership.job.keep_due(ABORTED)
+        return False
+    return found == "in progress"
 
 
 async def outlasting_transaction(ownership: Ownership) -> HookedTransaction | Joined | None:
     """Returns the open transaction that must carry the mark or the release, if there is one."""
-    hooked_ids = [one.txid for one in hooked(ownership)]
-    found: list[HookedTransaction | Joined] = []
-    if ownership.job:  # A step or `finish` depends on a joined transaction, even if it only read.
-        found += [one for one in hooked(ownership)
-                  if ownership.has_joined(one.txid) or await one.must_carry_mark(ownership.job)]
+    job, hooked_ids = ownership.job, [one.txid for one in hooked(ownership) if one.txid]
+    found: list[HookedTransaction | Joined] = [
+        one for one in hooked(ownership) if job and await must_carry_mark(ownership, job, one)]
     found += [one for one in ownership.joined if one.may_be_open() and (
-        one.sqlite or one.xid and one.xid not in hooked_ids
-        and await status(ownership, one) == "in progress")]
+        one.sqlite or one.xid not in hooked_ids and await is_in_progress(ownership, one))]
     if len(found) > 1 or ownership.connection:
-        raise FenceError("the block ended with several transactions open, or the owner's own;"
-                         " end them inside it")
+        raise job.not_done(SEVERAL) if job and not job.has_called_finish else FenceError(SEVERAL)
     return found[0] if found else None
 
 
 async def end_normally(ownership: Ownership) -> None:
-    if ownership.connection and not ownership.job:
-        return
-    if ownership.job:  # Without its mark the job would run again, so it outlasts a short outage.
+    if job := ownership.job:
+        job.note_return()
+        # Without its mark the job would run again, so it outlasts a short outage.
         ownership.repeat_until = now() + ownership.session.seconds
+    elif ownership.connection:
+        return
     if transaction := await outlasting_transaction(ownership):
         ownership.require_key()
-    if job := ownership.job:
+    if job:
+        if not job.has_called_finish:  # After `finish`, that transaction alone decides.
+            require_done(ownership, job)
         if not isinstance(transaction, HookedTransaction):
             await mark_now(ownership, job, transaction)
         elif not transaction.take_mark(job) or ownership.is_of_handle:
-            raise not_done(job)
+            raise job.not_done(STILL_OPEN)
         ownership.job = None  # An enclosing with statement of this owner must not mark it again.
     if isinstance(transaction, Joined):
         await release_in(ownership, transaction)
 
 
-async def mark_now(ownership: Ownership, job: JobSteps, inside: Joined | None) -> None:
-    if not job.has_called_finish:  # After `finish`, the job may be done although the key is lost.
-        ownership.require_key()
+def require_done(ownership: Ownership, job: Job) -> None:
+    ownership.require_key()
+    for block in current_blocks():
+        if not block.ended and block.ownership.lease.loss() and block.ownership.lease.lost:
+            block.require()
+    if any(one.has_owned_transaction() and one.status() not in (IDLE, BROKEN)
+           for one in list(job.wrapped)):
+        job.keep_due(STILL_OPEN)
+    if job.why_due:
+        raise job.not_done(job.why_due)
+
+
+async def mark_now(ownership: Ownership, job: Job, inside: Joined | None) -> None:
     lease = ownership.lease
-    run: sql.Run = ownership.ask_at_end
-    if inside:
-        run = partial(run_in, ownership, inside)
     try:
-        if await mark(job, lease, run):
-            return warn_of_failure(job, lease)
-    except Refused as refusal:
-        lease.lose(refusal)
+        await job.mark(partial(run_in, ownership, inside) if inside else ownership.ask_at_end,
+                       lease)
     except ConnectionLost as error:
         raise UnknownOutcome(f"cannot confirm that {job.describe()} of"
                              f" {describe(*lease.name)} is done: {error}") from None
-    ownership.require_key()
-    raise not_done(job)
+    except FenceError as error:
+        ownership.noted(error)
+        raise lease.loss() or error from None
+    job.warn_of_failure(lease)

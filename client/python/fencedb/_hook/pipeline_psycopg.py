@@ -52,13 +52,12 @@ def can_pipeline(cursor: Any, execute: Any, db: Any) -> bool:
 
 class Pipeline:
     """From `install` to `remove`, it replaces the connection's `wait` for its creator's next
-    statement, which the `questions` follow. With `commits`, they get a transaction of their own."""
+    statement. With `commits`, that statement gets a transaction of its own."""
 
-    def __init__(self, db: Any, assertions: Sequence[OwnStatement],
-                 questions: Sequence[OwnStatement], commits: bool) -> None:
+    def __init__(self, db: Any, assertions: Sequence[OwnStatement], commits: bool) -> None:
         self.psycopg: Any = sys.modules["psycopg"]
         self.db, self.pgconn, self.caller = db, db.pgconn, worker()
-        self.assertions, self.questions, self.commits = assertions, questions, commits
+        self.assertions, self.commits = assertions, commits
         self.has_sent_commit = self.is_in_pipeline_mode = False
         self.readers: list[Callable[[Any], None]] = []  # Each gets the results of one command.
         # While this object is the connection's `_pipeline`, psycopg queues its commands here.
@@ -102,8 +101,6 @@ class Pipeline:
                 self.send(query.numbered.encode(), values, on_row)
             pgconn.send_flush_request()  # A loss can cancel the statement only after their answer.
             yield from self.queue(statement)
-            for query, values, on_row in self.questions:
-                self.send(query.numbered.encode(), values, on_row)
             if self.commits:
                 self.has_sent_commit = True
                 self.send(b"COMMIT")

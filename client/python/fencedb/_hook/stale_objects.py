@@ -13,9 +13,8 @@ from uuid import UUID
 
 from .._errors import StaleObject
 from .._logger import describe
-from .._transaction.job_steps import Result
 from .copies import THIS_COPY
-from .current_block import current_blocks
+from .current_block import current_blocks, current_jobs
 
 SCALARS = int, float, Decimal, str, UUID, Enum, date, time, timedelta
 CONTAINERS = dict, list  # These hold JSON and arrays, which a program can change in place.
@@ -159,11 +158,9 @@ def require_unchanged(name: str, expected: Mapping[Any, Iterable[Any]], row: Map
 
 def refuse(name: str, change: str, primary: str | None = None) -> NoReturn:
     """`primary` is the alias of the save, if a router of Django may send reads elsewhere."""
-    blocks = current_blocks()
-    for block in blocks:
-        if job := block.ownership.job:
-            job.fail(Result.FORGIVABLE, StaleObject.__name__)
-    when = f"before {describe(*blocks[-1].ownership.lease.name)} was taken"
+    for job in current_jobs():
+        job.lacks_stale_save = True
+    when = f"before {describe(*current_blocks()[-1].ownership.lease.name)} was taken"
     remedy = "load the object inside the block"
     if primary:
         when, remedy = f"from a replica or {when}", f"{remedy}, with using({primary!r})"

@@ -67,7 +67,7 @@ class SessionState:
         self.renewal = Renewal(self.pool, self.seconds,
                                StallWatch(self.label, self.seconds, self.given_max_stall))
         self.releases = self.renewal.releases
-        self.waiters = Waiters()
+        self.waiters = Waiters(most_turns=max(self.pool.slots.most_for_calls // 2, 1))
         self.releases.on_release = self.waiters.note_release
         self.opening = self.runtime.Gate()
         self.settings: Settings | None = None  # known once it has connected
@@ -91,7 +91,6 @@ class SessionState:
         try:
             if not self.settings:
                 await self.pool.open(asked_at, give_up)
-                self.waiters.most_turns = max(self.pool.slots.most_shared // 2, 1)
                 self.settings = Settings(self.seconds, self.label, self.pool.sqlite)
                 self.renewal.start()
         finally:

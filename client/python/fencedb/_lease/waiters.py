@@ -54,12 +54,12 @@ class Queue:
 
 
 class Waiters:
-    def __init__(self) -> None:
+    def __init__(self, most_turns: int) -> None:
         self.queues: dict[Name, dict[object, Queue]] = {}
         self.lock = threading.RLock()
         self.callers: dict[object, Waiter] = {}  # by thread or task
         self.won: weakref.WeakValueDictionary[Name, Lease] = weakref.WeakValueDictionary()
-        self.most_turns = 1
+        self.most_turns = most_turns
         self.turns: list[Waiter] = []  # that want to poll again, of which the first ones may
 
     def join(self, call: Waiter, name: Name, kind: object) -> Queue:

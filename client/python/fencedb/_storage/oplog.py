@@ -58,17 +58,30 @@ async def append_now(ownership: Ownership, payload: bytes) -> int:
 
 
 async def read_page(ownership: Ownership, from_idx: int) -> Any:
-    """Raises if the log ends before an entry that was stored, unless a trim has removed that."""
+    """Raises if `from_idx` was trimmed, or if the log ends before an entry that it should have."""
     if from_idx > LAST_IDX:
         return []
     rows = await ownership.call(sql.READ, *ownership.lease.name, from_idx)
     stored, name = ownership.stored, ownership.lease.name
+    if 1 <= from_idx <= ownership.last and not (rows and rows[0][0] == from_idx):
+        await require_untrimmed(ownership, from_idx)
     if not (rows or max(from_idx, 1) > stored
             or await ownership.ask(sql.TRIMMED, *name, stored, stored)):
         await ownership.check()  # The key may have been deleted.
         raise FenceError(f"the log of {describe(*name)} was not read up to idx {stored}, which"
                          " was stored; send reads to the primary, and run fence_doctor there")
     return rows
+
+
+async def require_untrimmed(ownership: Ownership, idx: int) -> None:
+    # Servers before 0.11.0 lack the function, and a failed call would abort an open transaction.
+    if (await ownership.ask(sql.LACKS_TRIMMED))[0]:
+        return
+    through, = await ownership.ask(sql.TRIMMED_THROUGH, *ownership.lease.name)
+    if idx <= (through or 0):
+        raise FenceError(f"the log of {describe(*ownership.lease.name)} was trimmed through idx"
+                         f" {through}, so it cannot be read from idx {idx}; read a newer snapshot,"
+                         " or pass no first idx to read what remains")
 
 
 async def trim(ownership: Ownership, through_idx: int) -> int:

@@ -10,7 +10,7 @@ from contextlib import closing, suppress
 from typing import Any
 
 from .._connection.connection import first, is_a
-from .._connection.postgresql import IDLE
+from .._connection.postgresql import IDLE, INERROR
 from .._connection.statements import Sql
 from .._errors import FenceError
 from .._extension import load
@@ -21,7 +21,7 @@ OUTSIDE = "the connection has no open transaction; begin one, and assert the key
 
 
 class Joined:
-    xid = 0  # Only PostgreSQL has an ID for the transaction.
+    pid = xid = 0  # Only PostgreSQL has IDs for the backend and the transaction.
 
     def __init__(self, db: Any, alive: Callable[[], object] = lambda: True) -> None:
         self.db, self.alive = db, alive
@@ -38,6 +38,15 @@ class Joined:
                 self.db.is_in_transaction() if hasattr(self.db, "fetchval")
                 else not self.db.closed and self.db.info.transaction_status != IDLE))
         return False
+
+    async def is_aborted(self) -> bool:
+        """Call on PostgreSQL, while a transaction is open."""
+        if not hasattr(self.db, "fetchval"):
+            return bool(self.db.info.transaction_status == INERROR)
+        with suppress(sys.modules["asyncpg"].PostgresError):  # asyncpg does not show the status.
+            await self.db.execute("SHOW transaction_read_only")
+            return False
+        return True
 
     async def run(self, query: Sql, *values: object) -> Any:
         """Returns the first row, or None."""

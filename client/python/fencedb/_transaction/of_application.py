@@ -1,6 +1,5 @@
 """A transaction that the application begins on its own connection, and gives to `assert_on`."""
 from contextlib import suppress
-from functools import partial
 from typing import Any
 
 from .._clock import now
@@ -31,21 +30,17 @@ async def run_in(ownership: Ownership, joined: Joined, query: sql.Sql, *values: 
 
 
 async def assert_on(ownership: Ownership, connection: object) -> Joined:
-    ownership.attempt()
     ownership.require_key()
-    job, me = ownership.job, ownership.lease.me
     joined = await join_transaction(connection, ownership.session.runtime.awaits)
     if joined.sqlite != ownership.session.pool.sqlite:
         raise TypeError("the connection must lead to the database that the key is in")
     ownership.joined = [*(one for one in ownership.joined
                           if one.db is not joined.db and one.may_be_open()), joined]
-    run = partial(run_in, ownership, joined)
     if joined.sqlite:
         await renew_in(ownership, joined)
-    if job:
-        joined.xid = await job.take_step(run, me)
-    elif not joined.sqlite:
-        _, joined.xid = await run(sql.ASSERT_WITH_ID, *me)
+    else:
+        _, joined.pid, joined.xid = await run_in(ownership, joined, sql.ASSERT_WITH_BACKEND,
+                                                 *ownership.lease.me)
     ownership.lease.progress.restart()
     return joined
 
@@ -66,8 +61,9 @@ async def renew_in(ownership: Ownership, joined: Joined) -> None:
 async def finish_on(ownership: Ownership, connection: object) -> None:
     if not (job := ownership.job):
         raise RuntimeError("only an owner from session.once has a tick to finish")
+    job.has_called_finish = True  # This comes first, or a call that fails would make the job done.
     joined = await assert_on(ownership, connection)
-    await job.finish(partial(run_in, ownership, joined), ownership.lease.me)
+    await run_in(ownership, joined, sql.FINISH, *ownership.lease.me, job.run, None)
 
 
 async def release_in(ownership: Ownership, joined: Joined) -> None:

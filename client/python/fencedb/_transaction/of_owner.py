@@ -7,9 +7,9 @@ from typing import Any
 from .._connection import statements as sql
 from .._connection.connection import ENDED, Connection, first
 from .._connection.pool import twice
-from .._connection.postgresql import INTRANS, PostgresConnection
-from .._connection.transient_errors import (driver_error, is_disconnect, is_interrupted, is_locked,
-                                            sqlstate)
+from .._connection.postgresql import PostgresConnection
+from .._connection.transient_errors import (driver_error, ignoring_database_errors, is_disconnect,
+                                            is_interrupted, is_locked, sqlstate)
 from .._errors import Conflict, ConnectionLost, FenceError, Refused, UnknownOutcome
 from .._lease.release_queue import Message
 from .._lease.states import Lease, State
@@ -18,6 +18,7 @@ from .ended_early import CommitWatch, final_after_commit, was_closed
 from .ownership import Ownership, require_transaction
 
 IGNORED = "the transaction was rolled back after an ignored error"
+REFUSED_BY_COMMIT_HOOK = 531  # This is SQLITE_CONSTRAINT_COMMITHOOK.
 
 
 def doubted(refusal: Exception) -> Refused:
@@ -57,12 +58,13 @@ class OwnTransaction:
         self.txid: int | None = None
         self.watch: CommitWatch | None = None
         self.has_savepoint = False  # On SQLite, a savepoint takes the place of the ID.
+        # Unless that savepoint is released, the extension refuses the connection's later commits.
+        self.must_close = False
 
     async def begin(self) -> Connection:
         ownership = self.ownership
         if ownership.connection:
             raise RuntimeError("transactions of one owner cannot be nested; use a savepoint")
-        ownership.attempt()
         try:
             if ownership.turns:
                 await ownership.turns.take(ownership)
@@ -85,30 +87,31 @@ class OwnTransaction:
             0, self.lease.loss, lend=True, spare=bool(ownership.turns),
             waiting=self.lease.progress.waiting)
         try:
-            if ownership.may_cancel():
-                pid, txid = await self.begin_with_backend()
-                ownership.cancel = Message(self.lease.name, sql.CANCEL, (pid, txid))
+            if ownership.may_cancel() or self.checked and not self.pool.sqlite:
+                _, pid, txid = await self.begin_with(sql.ASSERT_WITH_BACKEND, *self.lease.me)
                 self.txid = txid if self.checked else None
-            elif self.checked and not self.pool.sqlite and not ownership.job:
-                _, self.txid = await self.begin_with(sql.ASSERT_WITH_ID, *self.lease.me)
+                if ownership.may_cancel():
+                    ownership.cancel = Message(self.lease.name, sql.CANCEL, (pid, txid))
             else:
-                self.txid = await ownership.assert_with(self.begin_with)
-                if self.checked and self.pool.sqlite:
-                    await self.connection.run(sql.SAVEPOINT, (), 0)
-                    self.has_savepoint = True
+                await self.begin_with(sql.ASSERT, *self.lease.me)
+                if self.checked:
+                    await self.lend_file()
         except ConnectionLost:
             ownership.connection = None
             await self.pool.give(self.connection)
             raise
         self.lease.progress.restart()
 
-    async def begin_with_backend(self) -> Any:
-        """Begins and asserts, and returns the IDs of the server's process and the transaction."""
-        if not self.ownership.job:
-            return (await self.begin_with(sql.ASSERT_WITH_BACKEND, *self.lease.me))[1:]
-        await self.ownership.assert_with(self.begin_with)
-        return first(await self.connection.run(sql.BACKEND, (), self.pool.deadline,
-                                               self.lease.loss))
+    async def lend_file(self) -> None:
+        """After some errors SQLite rolls back by itself. The work's next statement would then
+        commit without an assertion."""
+        await self.connection.run(sql.SAVEPOINT, (), 0)
+        self.has_savepoint = self.must_close = True
+        try:
+            await self.connection.run(sql.LEND, (), 0)
+        except FenceError as error:
+            if error.code != "ZF010":  # Extensions before 0.11.0 lack the setting.
+                raise
 
     async def begin_with(self, query: sql.Sql, *values: object) -> Any:
         """Returns the first row of the transaction's first statement."""
@@ -129,21 +132,19 @@ class OwnTransaction:
         try:
             if self.watch:
                 self.watch.remove()
-            if close:
+            if close or self.must_close:
                 await self.connection.close()
             await self.pool.give(self.connection)
         finally:
             self.ownership.end_turn()
 
-    async def commit(self, beside_hook: bool = False) -> None:
-        """`beside_hook` is whether a job can have failures that a write here would forgive."""
+    async def commit(self) -> None:
         connection, sent = self.connection, False
         try:
             self.ownership.require_key()
             require_transaction(connection)
-            if self.checked and self.pool.sqlite:
-                await self.release_savepoint()
-            has_written = beside_hook and self.ownership.lacks_write() and await self.has_written()
+            if await self.has_lost_savepoint():
+                raise FenceError(ENDED)
             sent = True
             if not await connection.commit(commit_deadline(self.lease.settings.seconds),
                                            self.lease.loss, self.txid):
@@ -152,37 +153,33 @@ class OwnTransaction:
                 raise FenceError(IGNORED)
         except BaseException as error:
             raise await self.abort(error, sent)
-        if has_written and self.ownership.job:
-            self.ownership.job.has_committed_write = True
         self.ownership.connection = None
         self.lease.progress.restart()
         await self.give_back()
 
-    async def has_written(self) -> bool:
-        connection = self.connection
-        if self.pool.sqlite or connection.db.pgconn.transaction_status != INTRANS:
-            return False
-        return bool(first(await connection.run(sql.HAS_WRITTEN, (0,), self.pool.deadline,
-                                               self.lease.loss))[0])
-
-    async def may_have_committed(self, error: BaseException) -> bool:
-        """Whether the application has committed. On SQLite only a lock tells, because after other
-        errors SQLite itself may have rolled back."""
-        if self.has_savepoint and is_locked(driver_error(error)):
+    async def has_lost_savepoint(self) -> bool:
+        """Releases the savepoint if there is one, which ends the loan."""
+        had_savepoint, self.has_savepoint = self.has_savepoint, False
+        if had_savepoint:
             try:
-                await self.release_savepoint()
-            except Exception as missing:
-                return str(missing) == ENDED
-        return bool(self.watch and self.watch.may_have_committed)
+                await self.connection.run(sql.RELEASE_SAVEPOINT, (), 0)
+            except Exception as error:
+                if "no such savepoint" in str(error):
+                    return True
+                raise
+            self.must_close = False
+        return False
 
-    async def release_savepoint(self) -> None:
-        self.has_savepoint = False
-        try:
-            await self.connection.run(sql.RELEASE_SAVEPOINT, (), 0)
-        except Exception as error:
-            if "no such savepoint" in str(error):
-                raise FenceError(ENDED) from None
-            raise
+    async def unless_ended_early(self, error: Exception) -> Exception:
+        """Returns the error, or one that says that the transaction had ended before it."""
+        with ignoring_database_errors():
+            if not self.connection.is_broken() and await self.has_lost_savepoint():
+                if getattr(driver_error(error), "sqlite_errorcode", 0) == REFUSED_BY_COMMIT_HOOK:
+                    (ended := FenceError(ENDED)).__cause__ = error
+                    return ended
+                # After other errors than a lock, SQLite itself may have rolled back.
+                return final_after_commit(error) if is_locked(driver_error(error)) else error
+        return final_after_commit(error) if self.watch and self.watch.may_have_committed else error
 
     async def diagnose(self, error: BaseException,
                        commit_sent: bool) -> tuple[Outcome, BaseException]:
@@ -196,8 +193,8 @@ class OwnTransaction:
             if closed or self.watch and self.watch.may_have_committed:
                 return Outcome.ENDED_EARLY, FenceError(ENDED)
             return Outcome.IN_DOUBT if commit_sent else Outcome.DISCONNECTED, error
-        if not commit_sent and await self.may_have_committed(error):
-            error = final_after_commit(error)
+        if not commit_sent:
+            error = await self.unless_ended_early(error)
         has_ended = isinstance(error, FenceError) and str(error).startswith(ENDED)
         return Outcome.ENDED_EARLY if has_ended else Outcome.ROLLED_BACK, error
 
@@ -209,9 +206,7 @@ class OwnTransaction:
         appended = ownership.last != self.last_at_begin
         ownership.connection, ownership.last = None, self.last_at_begin
         outcome, error = await self.diagnose(cause, commit_sent)
-        if outcome is Outcome.ENDED_EARLY:
-            ownership.attempt()  # Its step may be stored, although its later writes are not.
-        elif outcome is Outcome.INTERRUPTED and ownership.cancel:
+        if outcome is Outcome.INTERRUPTED and ownership.cancel:
             # Its statement would run on with its locks.
             ownership.session.releases.queue(ownership.cancel)
         await self.roll_back(cause)

@@ -20,7 +20,6 @@ from .._runtime import Wait
 from .._timing import renewal_pause
 from .application_drivers import Joined
 from .ended_early import was_closed
-from .job_steps import JobSteps
 
 
 def require_transaction(connection: Connection) -> None:
@@ -33,7 +32,6 @@ def require_transaction(connection: Connection) -> None:
 
 
 class Ownership(Candidate):
-    job: JobSteps | None
     connection: Connection | None = None  # It has the owner's own open transaction.
     joined: Sequence[Joined] = ()  # These are the last from `assert_on`, and any still open.
     has_asked_for_successor = False
@@ -141,26 +139,6 @@ class Ownership(Candidate):
 
     async def check(self) -> None:
         await self.call(sql.CHECK, *self.lease.me)
-
-    def lacks_write(self) -> bool:
-        """Whether it runs a job that a caught failure would keep due."""
-        job = self.job
-        return bool(job and not (job.has_committed_write or job.has_called_finish))
-
-    def attempt(self) -> None:
-        """Call before anything that can keep a transaction from reaching its assertion."""
-        if self.job:
-            self.job.attempt()
-
-    async def assert_with(self, run: sql.Run) -> int | None:
-        """For a job on PostgreSQL, it returns the transaction's ID."""
-        txid = None
-        if self.job:
-            txid = await self.job.take_step(run, self.lease.me)
-        else:
-            await run(sql.ASSERT, *self.lease.me)
-        self.lease.progress.restart()
-        return txid
 
     def end_turn(self) -> None:
         if self.turns and self.lease.state is not State.INHERITED:
