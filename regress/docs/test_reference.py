@@ -218,7 +218,8 @@ def test_sqlite_has_no_other_settings():
                                        *re.findall(r'name == "(\w+)"', of_connection)}
 
 
-@pytest.mark.parametrize("name", settings("SQLite"))
+# `lent` can be set only inside a savepoint, as the tests of the loan do.
+@pytest.mark.parametrize("name", sorted(settings("SQLite").keys() - {"lent"}))
 def test_a_setting_of_sqlite_has_this_default_and_range(lite, name):
     default, least, most = map(int, settings("SQLite")[name])
     assert lite.execute("SELECT fence_config(?)", (name,)).fetchall() == [(default,)]
