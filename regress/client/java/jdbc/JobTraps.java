@@ -162,6 +162,14 @@ final class JobTraps extends OneConnection {
       connect(source(""));
       db.setAutoCommit(false);
     }
+    Work<Exception> losesItsCommit =
+        owner -> {
+          write(9);
+          Fence.finishAtCommit(owner, db);
+          ask("proxy", "cut-before COMMIT");
+          fails("08007", db::commit);
+        };
+    fails("not_done", () -> key.once(9, losesItsCommit));
     ask("stored", "4 8");
   }
 

@@ -295,6 +295,14 @@ final class JobCases extends Cases {
           status.setRollbackOnly();
         });
     assertThat(wasDue()).isTrue();
+    Runnable aborts = () -> assertThatThrownBy(() -> jdbc.execute("SELECT 1 / 0"));
+    caller.executeWithoutResult(
+        status -> {
+          assertThatThrownBy(() -> jobs.read(++tick, aborts))
+              .hasMessageContaining("an aborted transaction");
+          status.setRollbackOnly();
+        });
+    assertThat(wasDue()).isTrue();
     assertThat(Admin.stored()).containsExactly("apart");
   }
 
