@@ -10275,12 +10275,12 @@ EXECUTE coalesce((
   '');
 IF installed IS NOT NULL AND old_version < '{0,10,0}' THEN
   DROP VIEW fence_internal.config, fence_internal.running_lease;
-  -- fence_pin_search_path has pinned these overloads, which must now be inlined.
-  EXECUTE (
-    SELECT string_agg(format('ALTER FUNCTION %s RESET search_path', p.oid::regprocedure), ';')
-    FROM pg_proc AS p
-    WHERE (p.pronamespace, p.proname) = ('fence'::regnamespace, 'try_fence_lock'));
 END IF;
+-- These overloads must be inlined, but a user or an earlier release may have pinned them.
+EXECUTE (
+  SELECT string_agg(format('ALTER FUNCTION %s RESET search_path', p.oid::regprocedure), ';')
+  FROM pg_proc AS p
+  WHERE (p.pronamespace, p.proname) = ('fence'::regnamespace, 'try_fence_lock'));
 
 -- What earlier releases lack, and the definitions do not create. This runs with the new functions.
 IF old_version = '{0,2,0}' THEN
