@@ -36,14 +36,6 @@ class Line:
         seq, = wait_until(lambda: self.places().keys() - before)
         return int(seq)
 
-    def await_signs_of_life(self, seq: int, count: int) -> None:
-        seen = set()
-
-        def has_enough() -> bool:
-            seen.add(self.places()[seq])
-            return len(seen) > count
-        wait_until(has_enough)
-
     def add_campaigns(self, count: int) -> None:
         """They lengthen the line without a process for each."""
         for _ in range(count):

@@ -15,15 +15,10 @@ def fixture_old_library():
     return str(released_build.library())
 
 
-@pytest.fixture(name="fixture")
-def fixture_name():
-    return f"{release.LAST}.db"
-
-
 @pytest.fixture(name="path", params=["wal", "delete"])
-def fixture_path(request, tmp_path, fixture):
-    """A copy of a kept file, and what fence_verify says in the end."""
-    path = shutil.copy(release.SQLITE / fixture, tmp_path)
+def fixture_path(request, tmp_path):
+    """A copy of the last release's file, and what fence_verify says in the end."""
+    path = shutil.copy(release.SQLITE / f"{release.LAST}.db", tmp_path)
     with contextlib.closing(connect(path, isolation_level=None)) as connection:
         mode = connection.execute(f"PRAGMA journal_mode = {request.param}").fetchone()[0]
         assert mode == request.param

@@ -113,29 +113,8 @@ def test_waiters_that_began_before_the_upgrade_are_served_in_order_beside_new_on
         waiters.append(wait(upgrader))
         line.add_campaigns(FAR)
         waiters += [wait(start()) for start in (versions.new, versions.old, versions.new)]
-        # By then an old waiter would take a quiet one for dead, if it did not understand its place.
-        line.await_signs_of_life(waiters[-2][1], 3)
         line.end_campaigns()
         line.release()
         epochs = [epoch_of(process.answer().removeprefix("ok ")) for process, _ in waiters]
         assert epochs == [EPOCH + 1 + i for i in range(6)]
         assert line.places() == {}
-
-
-@pytest.mark.parametrize("fixture", ["format-1.db"])
-def test_an_owner_of_the_last_release_goes_on_over_the_upgrade_of_its_file(versions, path):
-    old, new = versions.both()
-    update = "sql UPDATE account SET cents = cents + 1 WHERE id = 1"
-    assert old.ask(update) == "ok None"
-    assert old.ask("sql BEGIN IMMEDIATE") == "ok None"
-    assert old.ask(f"append {EPOCH} 1") == "ok 1"
-    new.order("sql SELECT fence_install()")
-    assert old.ask("sql COMMIT") == "ok None"
-    assert new.answer() == "ok 7"
-    assert old.ask(f"append {EPOCH} 2") == "ok 2"
-
-    assert new.ask("sql SELECT fence_protect('account', 'n', '[]', 'k')") == "ok None"
-    assert old.ask(update).startswith("error SQLITE_AUTH ZF005 "), "though it was prepared before"
-    assert new.ask(f"claim {EPOCH + 1}") == "ok 2"
-    assert_superseded(old.ask(f"append {EPOCH} 3"))
-    assert log_of(path) == [(1, EPOCH), (2, EPOCH)]

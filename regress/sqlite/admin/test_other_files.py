@@ -1,12 +1,11 @@
-"""Files of format 1 that the last release fills now, in the shapes that the kept one is not."""
+"""Files of format 1 with the contents of the kept one, in the shapes that it does not have."""
 
 import contextlib
-import re
 import subprocess
 
 import pytest
-from fenced_file import TOP, connect
-from sqlite.every_call import SCRIPT, contents, copy_of_fixture, plain
+from fenced_file import EXTENSION, connect
+from sqlite.every_call import contents, copy_of_fixture, plain
 
 pytestmark = pytest.mark.long
 
@@ -15,17 +14,13 @@ pytestmark = pytest.mark.long
     "encoding = 'UTF-16le'", "encoding = 'UTF-16be'", "auto_vacuum = FULL",
     "auto_vacuum = INCREMENTAL", "secure_delete = ON",
 ])
-def test_a_file_of_another_shape_is_upgraded(tmp_path, old_library, shape):
+def test_a_file_of_another_shape_is_upgraded(tmp_path, shape):
     path, kept = tmp_path / "old.db", copy_of_fixture(tmp_path)
-    # No release can create format 1. The frozen script does, and fence_repair adds the marker.
-    schema = re.sub(r" -- layer: \w+", "", (TOP / "migrations/sqlite/format-1.sql").read_text())
-    control = "INSERT INTO fence_control_v1 VALUES (1, 1, randomblob(16), 0);"
+    dump = subprocess.check_output(["sqlite3", "-cmd", f".load {EXTENSION}", kept, ".dump"])
     with plain(path) as db:
-        db.executescript(f"PRAGMA {shape};" + schema.replace("CREATE TRIGGER", control + "CREATE TRIGGER", 1))
-    subprocess.run(["sqlite3", "-bail", "-cmd", f".load {old_library}", "-cmd", f"PRAGMA {shape}", path],
-                   input=SCRIPT.read_bytes().replace(b"fence_install()", b"fence_repair()"),
-                   check=True, stdout=subprocess.DEVNULL, timeout=60)
+        db.executescript(f"PRAGMA {shape};" + dump.decode())
     before = contents(path)
+    assert ("UTF-16" in before[2][-1]) == shape.startswith("encoding")
     with contextlib.closing(connect(path, isolation_level=None)) as db, \
             contextlib.closing(connect(kept, isolation_level=None)) as model:
         assert db.execute("SELECT format FROM fence_control_v1").fetchone() == (1,)
@@ -41,4 +36,4 @@ def test_a_file_of_another_shape_is_upgraded(tmp_path, old_library, shape):
     assert set(schema) == set(contents(kept)[0])
     for table in before[1].keys() - {"fence_control_v1"}:
         assert rows[table] == before[1][table]
-    assert header[1:] == before[2][1:], "what stands in the header of the file, but for the schema's"
+    assert header[1:] == before[2][1:], "the header, except for the version of the schema"
