@@ -65,7 +65,7 @@ using Work = std::function<void(Transaction&)>;
 
 // Copies share the writer and the connections. There is a connection for each thread that needs one
 // at the same time, made anew after a failure. None carries state: transaction pooling is safe.
-// On PostgreSQL, a connection is closed after 5 s without use, but one idle one is kept.
+// On PostgreSQL, a connection is closed after 5 s without use, unless it is the only idle one.
 class Database {
  public:
   // url: `sqlite:PATH`, or `postgresql://…` as libpq reads it: several hosts, parameters, and the

@@ -135,8 +135,8 @@ class Log {
   std::shared_ptr<LogState> state_;
 };
 
-// Committed entries as Log::read gives them, for anybody: claims nothing, takes no lock. If no
-// entry has a from_idx above 0, it asks in a second round trip whether the log is trimmed that far.
+// Committed entries as Log::read gives them, for anybody: claims nothing, takes no lock. If they
+// do not begin at a from_idx above 0, a second round trip asks whether the log is trimmed that far.
 std::vector<Entry> read_log(const Database& database, const std::string& ns, const std::string& key,
                             int64_t from_idx = 0, size_t max = SIZE_MAX);
 // Log::replay for anybody, through to_idx. Each page is read from a snapshot of its own.

@@ -189,6 +189,8 @@ class Job {
       owner.finish(transaction);
     } else if (step == "restart:o") {
       restart(transaction);
+    } else if (step == "pause") {
+      pause(order_);
     } else if (step == "slow:o") {
       say(order_.id + " paused");
       transaction.query(slow_statement(engine_));
@@ -284,6 +286,9 @@ class Actor {
     }
     if (verb == "read") {
       return read(owner_of(key)->log(), order);
+    }
+    if (verb == "trim") {
+      return std::to_string(owner_of(key)->log().drop_prefix(std::stoll(words.at(1))));
     }
     if (verb == "get") {
       return owner_of(key)->log().get(words.at(1)).value_or("-");
