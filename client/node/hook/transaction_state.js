@@ -31,6 +31,7 @@ class HookedTransaction {
   #hasSucceeded = false;
   /** Why the transaction must not commit. @type {Refused | null | undefined} */
   #refusal;
+  #wasGivenToAssertOn = false;
   /** Its commit is to mark the job. */
   #carriesMark = false;
 
@@ -109,6 +110,8 @@ class HookedTransaction {
   /** @param {Refused} refusal of a statement, which the commit is to get too */
   noteRefusal(refusal) { this.#refusal ??= refusal; }
 
+  noteAssertOn() { this.#wasGivenToAssertOn = true; }
+
   afterStatement() { this.#hasSucceeded = true; }
 
   /** @param {string} [name] */
@@ -131,17 +134,15 @@ class HookedTransaction {
     return awaitsCommit ? undefined : WHY_NOT.leftOpen;
   }
 
-  /**
-   * Whether the job depends on this transaction, which is still open at the end of the work.
-   * @param {(sql: Sql, values: unknown[]) => Promise<{rows: any[][]}>} ask
-   */
-  async decidesJob(ask) {
+  /** Whether the job depends on this transaction, which is still open at the end of the work. */
+  async decidesJob() {
     const { status } = this.#connection;
-    if (this.#state === 'rolling-back' || this.#state === 'ended' || status === 'broken') {
-      return false;
-    }
+    if (['rolling-back', 'ended'].includes(this.#state) || status === 'broken') return false;
+    if (this.#wasGivenToAssertOn) return true;
     if (status === 'E') return this.isAborted;
-    return Boolean(this.obstacle) || isTrue((await ask(SQL.hasWritten, [this.#pid])).rows[0][0]);
+    // The question goes through the session, because other code may be using the hooked client.
+    return Boolean(this.obstacle)
+      || isTrue((await this.ownership.askAtEnd(SQL.hasWritten, [this.#pid])).rows[0][0]);
   }
 
   /** Leaves the job's mark to the commit. */
@@ -155,10 +156,8 @@ class HookedTransaction {
   }
 
   async beforeCommit() {
-    const { verdict } = this.ownership;
     this.#enter('committing');
-    if (!verdict || !this.#carriesMark) return;
-    if (!await verdict.mark(asQuery(this.#connection.send))) throw verdict.notDone();
+    if (this.#carriesMark) await this.ownership.verdict?.mark(asQuery(this.#connection.send));
   }
 
   afterCommit() {

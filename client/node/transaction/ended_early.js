@@ -19,16 +19,12 @@ class EarlyEndWatch {
   #connection;
   #mayHaveCommitted = false;
   #isLent = false;
-  #hasEndedInLoan = false;
 
   /** @param {Connection} connection */
   constructor(connection) { this.#connection = connection; }
 
   /** Whether the application may have stored something by a commit of its own. */
   get mayHaveCommitted() { return this.#mayHaveCommitted; }
-
-  /** Whether `endLoan` has found the transaction gone. */
-  get hasEndedInLoan() { return this.#hasEndedInLoan; }
 
   /** Notes what the application sends. @param {any} query the first argument of pg's `query` */
   note(query) {
@@ -53,19 +49,17 @@ class EarlyEndWatch {
   }
 
   /**
-   * Ends the loan, if there is one. If that fails, this returns the error, and closes the
-   * connection, which may never commit again.
+   * Ends the loan, if there is one. If that fails, it closes the connection, which may never commit
+   * again, and returns the error. That is a FenceError if the transaction has ended.
    */
   endLoan() {
+    if (!this.#isLent) return;
+    this.#isLent = false;
     try {
-      if (this.#isLent) this.#connection.runOnSqlite(SQL.releaseSavepoint, []);
-      return undefined;
+      this.#connection.runOnSqlite(SQL.releaseSavepoint, []);
     } catch (/** @type {any} */ error) {
       this.#connection.close();
-      this.#hasEndedInLoan = /^no such savepoint/.test(error.message);
-      return this.#hasEndedInLoan ? endedEarly() : error;
-    } finally {
-      this.#isLent = false;
+      return /^no such savepoint|is not open/.test(error.message) ? endedEarly() : error;
     }
   }
 
@@ -75,13 +69,7 @@ class EarlyEndWatch {
    */
   async during(use) {
     const connection = this.#connection, { db } = connection;
-    if (connection.sqlite) {
-      return use(db).finally(() => {
-        if (db.open || connection.db !== db) return;
-        this.#mayHaveCommitted = true;  // the application has closed it, perhaps after a COMMIT
-        connection.close();
-      });
-    }
+    if (connection.sqlite) return use(db);
     const query = replaceMethod(db, 'query', (/** @type {unknown[]} */ ...words) => {
       if (connection.db === db) this.note(words[0]);
       return query(...words);

@@ -1,8 +1,11 @@
 'use strict';
 // Whether a job whose work has returned is done: see "When a job is done" in
 // docs/reference/clients.md.
-const { FenceError } = require('../errors');
+const { asQuery } = require('../connection/statements');
+const { ConnectionLost, FenceError, UnknownOutcome } = require('../errors');
+const { scopes } = require('../lease/scope');
 /** @import { Query } from '../connection/statements' */
+/** @import { Ownership } from './ownership' */
 
 /** As the argument `steps`, these make `fence_finish` mark the job, or only say whether it is. */
 const MARK = '', ONLY_ASK = 'failed';
@@ -18,17 +21,19 @@ const WHY_NOT = {
 };
 
 class JobVerdict {
+  #ownership;
+  /** If so, only the transaction of that call decides. */
   #hasCalledFinish = false;
   /** The first cause that keeps the job due, with its remedy. @type {string | undefined} */
   #whyNot;
   /** The SQLSTATE of the last hooked statement that has failed. @type {string | undefined} */
   #caught;
 
-  /** @param {import('../lease/job').Job} job */
-  constructor(job) { this.job = job; }
-
-  /** If so, only the transaction of that call decides. */
-  get hasCalledFinish() { return this.#hasCalledFinish; }
+  /** @param {import('../lease/job').Job} job @param {Ownership} ownership */
+  constructor(job, ownership) {
+    this.job = job;
+    this.#ownership = ownership;
+  }
 
   noteFinish() { this.#hasCalledFinish = true; }
 
@@ -41,18 +46,49 @@ class JobVerdict {
     if (error?.severity && !DUPLICATES.includes(error.code)) this.#caught = error.code;
   }
 
-  notDone(whyNot = this.#whyNot ?? WHY_NOT.finish) {
-    return new FenceError(`${this.job} is not done, because ${whyNot}`);
-  }
-
-  /** Throws if the job stays due, unless only the database can tell. */
-  require() { if (this.#whyNot && !this.#hasCalledFinish) throw this.notDone(); }
+  /** @param {string} whyNot */
+  notDone(whyNot) { return new FenceError(`${this.job} is not done, because ${whyNot}`); }
 
   /**
-   * Marks the job unless that was left to `finish`, and returns whether it is done.
-   * @param {Query} query @returns {Promise<boolean>}
+   * Marks the job, leaves that to a hooked transaction that is still open, or throws.
+   * @param {{obstacle?: string}[]} asserted the open and unhooked transactions of `assertOn`
+   * @param {Query} [inside] the only one of them, if it can commit
    */
-  async mark(query) { return this.job.finish(query, this.#hasCalledFinish ? ONLY_ASK : MARK); }
+  async settle(asserted, inside = this.#alone) {
+    const { lease, hooked, own, checkouts } = this.#ownership, deciding = [];
+    for (const one of lease.loss ? [] : [...hooked]) if (await one.decidesJob()) deciding.push(one);
+    const open = [...asserted, ...deciding];
+    const obstacle = open.length > 1 || own.size > 0 || checkouts > 0 ? WHY_NOT.leftOpen
+      : open[0]?.obstacle;
+    if (!this.#hasCalledFinish) this.#requireDone(obstacle);
+    if (deciding.length > 0 && !obstacle) return deciding[0].takeMark();
+    await this.mark(inside);
+    this.logDone();
+  }
+
+  /** @param {string} [obstacle] of the work that is left open */
+  #requireDone(obstacle) {
+    this.job.lease.limits.guard();
+    const lost = scopes().find(({ lease }) => lease.loss && lease.state === 'lost')?.lease;
+    if (lost) this.keepDue(`the enclosing ${lost} is lost; let its next owner run the job`);
+    const whyNot = this.#whyNot ?? obstacle;
+    if (whyNot) throw this.notDone(whyNot);
+  }
+
+  /** Runs the mark in a transaction of its own. */
+  #alone = asQuery((sql, values) => this.#ownership.askAtEnd(sql, values).catch((error) => {
+    const { job } = this;
+    if (!(error instanceof ConnectionLost) || this.#hasCalledFinish) throw job.lease.note(error);
+    throw new UnknownOutcome(`cannot confirm that ${job} is done: ${error.message}`,
+      { cause: error });
+  }));
+
+  /** Marks the job unless that was left to `finish`, or throws. @param {Query} query */
+  async mark(query) {
+    if (await this.job.finish(query, this.#hasCalledFinish ? ONLY_ASK : MARK)) return;
+    const { lease, isOutlasted } = this.#ownership;
+    throw !isOutlasted && lease.loss || this.notDone(WHY_NOT.finish);
+  }
 
   /** Warns if the job, which is marked, has caught an error. */
   logDone() {

@@ -7,9 +7,9 @@ const { isBreak } = require('../connection/transient_errors');
 const { ConnectionLost, SetupError, driverError, hide, refusalIn } = require('../errors');
 const { noteReleaseInside } = require('../lease/release_queue');
 const { WHY_NOT } = require('./job_verdict');
-/** @import { Query, Sql } from '../connection/statements' */
+/** @import { Query } from '../connection/statements' */
 /** @import { Lease } from '../lease/states' */
-/** @import { JobVerdict } from './job_verdict' */
+/** @import { Ownership } from './ownership' */
 
 const REMEMBERED = 16;  // how many of the application's transactions are kept
 
@@ -143,33 +143,20 @@ async function isAborted({ db, query }, deadline) {
     .then(() => false, (error) => /25P02/.test(`${driverError(error)?.code} ${error?.message}`));
 }
 
-/** The application's transactions in which one owner's key was asserted. */
+/** The application's transactions in which one owner's key was asserted, except hooked ones. */
 class ApplicationTransactions {
   #owner;
   /** @type {Asserted[]} */
   #asserted = [];
-  /** The queries of the transactions that a hook follows too, and whose end it therefore sees. */
-  #seenByHook = new WeakSet();
-  #mayHaveAsserted = false;
 
-  /**
-   * @param {{lease: Lease, verdict?: JobVerdict, own: Iterable<{xid: unknown}>,
-   *   hooked: Iterable<{xid: unknown}>, askAtEnd: (sql: Sql, values: unknown[]) => Promise<any>}}
-   *   owner with its other open transactions
-   */
+  /** @param {Ownership} owner */
   constructor(owner) { this.#owner = owner; }
-
-  /** Whether the key may have been asserted on a connection of the application. */
-  get mayHaveAsserted() { return this.#mayHaveAsserted; }
-
-  /** @param {string} xid */
-  includes(xid) { return this.#asserted.some((one) => one.xid === xid); }
 
   get assertion() {
     const { lease } = this.#owner, [sql, values] = portable(lease, 'fence_assert');
     lease.limits.guard();
     lease.stallWatch.note();  // the client will not see the assertion run
-    this.#mayHaveAsserted = true;
+    this.#owner.noteAssertion();
     const text = lease.session.sqlite ? sql : numbered(sql), strings = sql.split('?');
     const toJSON = () => ({ text });  // this hides the writer
     return { text, sql, strings: Object.assign(strings, { raw: strings }), values,
@@ -184,10 +171,11 @@ class ApplicationTransactions {
     const remember = (xid) => {
       lease.stallWatch.note();
       if ([...own].some((one) => one.xid === xid)) return;
-      if ([...hooked].some((one) => one.xid === xid)) this.#seenByHook.add(query);
+      const followed = [...hooked].find((one) => one.xid === xid);
+      if (followed) return followed.noteAssertOn();
       const others = this.#asserted.filter((other) => other.xid !== xid);
       this.#asserted = [...others.slice(1 - REMEMBERED), { db, query, xid }];
-      this.#mayHaveAsserted = true;
+      this.#owner.noteAssertion();
     };
     if (lease.session.sqlite) {
       lease.limits.guard();
@@ -214,27 +202,20 @@ class ApplicationTransactions {
     return after(after(this.assertOn(db), mark), () => {});
   }
 
-  /** Gives the transactions that are still open, except those that a hook follows. */
+  /** Gives those that are still open. An aborted one matters only to a job. */
   async stillOpen() {
-    const open = [];
+    const owner = this.#owner, { lease, verdict } = owner, open = [];
     for (const one of this.#asserted) {
-      if (one.xid && this.#seenByHook.has(one.query)) continue;
-      const status = await this.#statusOf(one), { lease, verdict } = this.#owner;
-      if (verdict && one.xid && status !== 'committed'
-        && await isAborted(one, lease.session.deadline)) {
+      // SQLite refuses an assertion outside a transaction.
+      const status = one.xid ? (await owner.askAtEnd(SQL.status, [one.xid])).rows[0][0]
+        : !lease.loss && await Promise.try(one.query, ...portable(lease, 'fence_assert'))
+          .then(() => 'in progress', () => 'ended');
+      const mayBeAborted = verdict && one.xid && status !== 'committed';
+      if (mayBeAborted && await isAborted(one, lease.session.deadline)) {
         open.push({ ...one, obstacle: WHY_NOT.aborted });
       } else if (status === 'in progress') open.push(one);
     }
     return open;
-  }
-
-  /** In the words of `pg_xact_status`. @param {Asserted} transaction */
-  async #statusOf({ query, xid }) {
-    const owner = this.#owner, { lease } = owner;
-    if (xid) return (await owner.askAtEnd(SQL.status, [xid])).rows[0][0];
-    // SQLite refuses an assertion outside a transaction.
-    return lease.loss ? null : Promise.try(query, ...portable(lease, 'fence_assert'))
-      .then(() => 'in progress', () => null);
   }
 
   /** Whether a release would wait for the write lock of one of these transactions. */

@@ -2,7 +2,7 @@
 // A transaction that the client begins and commits as an owner. It notices a silent rollback, and
 // reports an unknown outcome.
 const { SQL, asQuery, portable } = require('../connection/statements');
-const { isDiskFull, isOutage } = require('../connection/transient_errors');
+const { isBreak, isDiskFull, isOutage } = require('../connection/transient_errors');
 const { ConnectionLost, FenceError, Refused, driverError, inDoubt } = require('../errors');
 const { commitDeadline } = require('../timing');
 const { borrow } = require('./borrow');
@@ -216,12 +216,12 @@ class Transaction {
   /** Rolls back, and returns what to throw for the error that ended the transaction. */
   async abort(/** @type {unknown} */ thrown) {
     const failedIn = this.#state, error = this.connection.convert(thrown, failedIn === 'ended');
-    this.watch.endLoan();
+    const hasEnded = this.watch.endLoan() instanceof FenceError, cause = driverError(error);
     await this.rollback();
     // The extension's refusal of a late commit says only "constraint failed". A full disk is left
     // out here, because SQLite may then have ended the transaction itself.
-    const isLateCommit = driverError(error)?.code === 'SQLITE_CONSTRAINT_COMMITHOOK';
-    if (this.watch.hasEndedInLoan && (isLateCommit || isOutage(error))) return endedEarly(error);
+    const isLateCommit = cause?.code === 'SQLITE_CONSTRAINT_COMMITHOOK';
+    if (hasEnded && (isLateCommit || isOutage(error) || isBreak(cause))) return endedEarly(error);
     const reason = error instanceof ConnectionLost ? await this.#lease.explain(error) : error;
     switch (this.#outcomeOf(error, failedIn)) {
       case 'rolled-back': return this.#lease.noteIfMine(reason);

@@ -3,27 +3,25 @@
 // decides in which transaction the job is marked and the key is released.
 const { now, unlessAborted } = require('../clock');
 const { Queue } = require('../connection/queue');
-const { SQL, asQuery } = require('../connection/statements');
+const { SQL } = require('../connection/statements');
 const { isBreak } = require('../connection/transient_errors');
-const {
-  ConnectionLost, FenceError, Refused, Unconfirmed, UnknownOutcome, driverError, hide, refusalIn,
-} = require('../errors');
+const { ConnectionLost, FenceError, Refused, Unconfirmed, driverError, hide, refusalIn } =
+  require('../errors');
 const { noteReleaseInside, releasedInside } = require('../lease/release_queue');
 const { inside, refuseNesting, scopes } = require('../lease/scope');
 const { RELEASE_DEADLINE, renewalPause } = require('../timing');
 const { JobVerdict, WHY_NOT } = require('./job_verdict');
 const { ApplicationTransactions } = require('./of_application');
 const { Transaction } = require('./of_owner');
-/** @import { Query, Sql } from '../connection/statements' */
+/** @import { Sql } from '../connection/statements' */
 /** @import { Lease } from '../lease/states' */
-/** @import { Asserted } from './of_application' */
 
 /** @typedef {Lease | Transaction} Via the transaction that the caller is in, if there is one */
 /**
  * What an ownership needs of a HookedTransaction, whose class lies in a higher folder.
  * @typedef {object} Hooked
  * @property {string} xid @property {string} [obstacle] @property {() => void} takeMark
- * @property {(ask: (sql: Sql, values: unknown[]) => Promise<any>) => Promise<boolean>} decidesJob
+ * @property {() => Promise<boolean>} decidesJob @property {() => void} noteAssertOn
  * @property {(block: any) => boolean} belongsTo @property {boolean} isAborted
  * @property {(refusal: Refused | null) => Promise<void>} abandon
  */
@@ -43,7 +41,8 @@ class Ownership {
   #scope = null;
   /** How many calls of `transaction` are running or waiting for their turn. */
   #pending = 0;
-  #wasHooked = false;
+  /** The key may have been asserted on a connection of the application. */
+  #mayHaveAsserted = false;
   #isOutlasted = false;
   /** It is set when a job's work returns. */
   #repeatUntil = -Infinity;
@@ -53,7 +52,7 @@ class Ownership {
   /** @param {Lease} lease @param {import('../lease/job').Job} [job] */
   constructor(lease, job) {
     this.lease = lease;
-    this.verdict = job && new JobVerdict(job);
+    this.verdict = job && new JobVerdict(job, this);
     this.ofApplication = new ApplicationTransactions(this);
   }
 
@@ -138,8 +137,10 @@ class Ownership {
   /** @param {Hooked} transaction in which a hook is about to assert the key */
   attach(transaction) {
     this.hooked.add(transaction);
-    this.#wasHooked = true;
+    this.noteAssertion();
   }
+
+  noteAssertion() { this.#mayHaveAsserted = true; }
 
   /** Releases the key if that was left to this transaction. @param {Hooked} transaction */
   async detach(transaction) {
@@ -173,8 +174,7 @@ class Ownership {
   async explain(thrown) {
     const { lease } = this;
     hide(thrown, lease.writer);
-    if (thrown instanceof FenceError) return thrown;
-    if (!this.#wasHooked && !this.ofApplication.mayHaveAsserted) return thrown;
+    if (thrown instanceof FenceError || !this.#mayHaveAsserted) return thrown;
     const error = driverError(thrown), refusal = refusalIn(error);
     if (refusal instanceof Refused) return lease.noteIfMine(refusal);
     if (isBreak(error)) return lease.explain(thrown);
@@ -197,35 +197,9 @@ class Ownership {
       return [];
     });
     const last = open.length === 1 && !open[0].obstacle && !lease.loss ? open[0] : undefined;
-    if (verdict) await this.#settleJob(verdict, open, last);
+    await verdict?.settle(open, last?.query);
     if (last) await ofApplication.releaseIn(last);
     return Boolean(last);
-  }
-
-  /**
-   * @param {JobVerdict} verdict @param {Asserted[]} asserted the open ones that no hook follows
-   * @param {Asserted} [last] the only one of them, if it can commit
-   */
-  async #settleJob(verdict, asserted, last) {
-    const hooked = this.lease.loss ? [] : await this.#decidingTransactions();
-    // A job that has called `finish` may be done despite a loss.
-    if (!verdict.hasCalledFinish) this.lease.limits.guard();
-    const whyNot = this.#whyNot([...asserted, ...hooked]);
-    if (whyNot) verdict.keepDue(whyNot);
-    verdict.require();
-    if (hooked.length === 1 && !whyNot) hooked[0].takeMark();
-    else await this.#markNow(verdict, last?.query);
-  }
-
-  /**
-   * Gives what keeps the job due now that its work has returned, if anything.
-   * @param {{obstacle?: string}[]} open the application's transactions on which the job depends
-   */
-  #whyNot(open) {
-    const outer = scopes().find(({ lease }) => lease.loss && lease.state === 'lost');
-    if (outer) return `the enclosing ${outer.lease} is lost; let its next owner run the job`;
-    if (open.length > 1 || this.own.size > 0 || this.checkouts > 0) return WHY_NOT.leftOpen;
-    return open[0]?.obstacle;
   }
 
   /**
@@ -251,33 +225,6 @@ class Ownership {
       if (givesUp()) throw failure;
       limits = { deadline: Math.max(left(), 1) };
     }
-  }
-
-  /** Gives the open hooked transactions on which the job depends. */
-  async #decidingTransactions() {
-    const deciding = [];
-    for (const one of [...this.hooked]) {
-      // The question goes through the session, because other code may be using the hooked client.
-      const decides = this.ofApplication.includes(one.xid)
-        || await one.decidesJob((sql, values) => this.askAtEnd(sql, values));
-      if (decides) deciding.push(one);
-    }
-    return deciding;
-  }
-
-  /**
-   * Throws unless the job is done.
-   * @param {JobVerdict} verdict @param {Query} [inside] an open transaction of the application
-   */
-  async #markNow(verdict, inside) {
-    const { lease } = this;
-    const alone = asQuery((sql, values) => this.askAtEnd(sql, values).catch((error) => {
-      if (!(error instanceof ConnectionLost) || verdict.hasCalledFinish) throw lease.note(error);
-      throw new UnknownOutcome(`cannot confirm that ${verdict.job} is done: ${error.message}`,
-        { cause: error });
-    }));
-    if (!await verdict.mark(inside ?? alone)) throw lease.loss ?? verdict.notDone();
-    verdict.logDone();
   }
 }
 

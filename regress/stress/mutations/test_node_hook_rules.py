@@ -13,7 +13,7 @@ def program(name):
 
 CALL, STATE = "hook/assert_statement.js", "hook/transaction_state.js"
 BLOCK, VERDICT = "hook/current_block.js", "transaction/job_verdict.js"
-OWNERSHIP, ASSERT_ON = "transaction/ownership.js", "transaction/of_application.js"
+ASSERT_ON = "transaction/of_application.js"
 ON_SQLITE = "node/test_node_client.py", "test_on_sqlite"
 ON_POSTGRESQL = "node/test_node_client.py", "test_on_postgresql"
 PIPELINE, STANDBY = "hook/pipeline.js", ("node/hooked/test_hooked.py", "waits_for_a_standby")
@@ -46,11 +46,13 @@ RULES = {
                               "queryOn(lease, db); verdict.noteFinish();", ON_SQLITE),
     "warning of a caught error": (CALL, "ownership.verdict?.noteFailure(error);", ";",
                                   case("with_one_warning")),
-    "lost enclosing key": (OWNERSHIP, "if (outer) return", "if (false) return", ON_SQLITE),
+    "lost enclosing key": (VERDICT, "if (lost) this", "if (false) this", ON_SQLITE),
     "open write carries the mark": (STATE, "|| isTrue(", "&& isTrue(", case("decides_it")),
-    "two open transactions": (OWNERSHIP, "open.length > 1 || ", "", program("jobs")),
-    "open transaction of wrap": (OWNERSHIP, "this.own.size > 0", "false", program("jobs")),
-    "pending call of wrap": (OWNERSHIP, "this.checkouts > 0", "false", ON_POSTGRESQL),
+    "hooked transaction of assertOn": (STATE, "if (this.#wasGivenToAssertOn) return true;", "",
+                                       program("jobs")),
+    "two open transactions": (VERDICT, "open.length > 1 || ", "", program("jobs")),
+    "open transaction of wrap": (VERDICT, "own.size > 0", "false", program("jobs")),
+    "pending call of wrap": (VERDICT, "checkouts > 0", "false", ON_POSTGRESQL),
     "left open": (BLOCK, "keepDue(WHY_NOT.leftOpen)", "job", program("jobs")),
     "running statement": (STATE, " && !this.#isAutocommit;", ";", program("pipelined")),
     "aborted": (STATE, "return this.isAborted;", "return false;", case("leaves_an_aborted")),

@@ -238,6 +238,14 @@ test('the transaction that outlasts a job logs a caught error when it commits', 
   assert.match(logged.join('\n'), /^done-despite-failure: .* 22012; .*$/);
 });
 
+test('an open transaction of assertOn carries the mark, even if it has not written', async (t) => {
+  const outer = await begin(await hookedClient(t)), key = newKey();
+  await jobs(t).keys.once('app', key, 1, (owner) => owner.assertOn(outer));
+  assert.deepEqual(await tick(key), []);
+  await outer.query('COMMIT');
+  assert.deepEqual(await tick(key), ['1']);
+});
+
 test('a break of the transaction that outlasts a job is logged', async (t) => {
   const outer = await begin(await hookedClient(t)), { keys, logged } = jobs(t);
   await keys.once('app', newKey(), 1, () => outer.query(insert(1)));
