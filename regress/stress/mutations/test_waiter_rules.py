@@ -1,4 +1,4 @@
-"""Removes one rule at a time from Go's queue of waiters. Its scene must then fail."""
+"""Removes one rule at a time from Go's queues of waiters and of calls. Its scene must then fail."""
 import pytest
 from stress.mutations.patched_client import assert_in_gate, assert_noticed
 
@@ -11,11 +11,13 @@ RULES = {
     "during_a_poll": ("lease_campaign.go", "q.started = true", "w.forgetWake()"),
     "release_wakes": ("lease_release_queue.go", "r.owner.name.wakeWaiters()", ""),
     "polls_often": ("lease_waiters.go", "p.position == 1", "false"),
+    "by_default_calls_share": ("session.go", "max(s.maxConnections-1, 1)", "64"),
 }
 
 
 def witness(scene):
-    return "scenes/test_waiters.py", f"{scene} and {{client}}-postgresql"
+    file = "test_many_callers.py" if scene == "by_default_calls_share" else "test_waiters.py"
+    return f"scenes/{file}", f"{scene} and {{client}}-postgresql"
 
 
 @pytest.mark.long("mutants")
