@@ -28,8 +28,6 @@ WITHOUT_CANCEL = {"python"}
 # `go` has pgx 5 and the race detector, and `go_pool` also uses that driver's OpenDBFromPool.
 PGX = {"go", "go_pgx4", "go_pool"}
 GO = {*PGX, "go_pq"}
-# The last release's actor passes SQLite's timeout by position, which Python 3.15 refuses.
-NAME_THE_TIMEOUT = "sed -i '/BUSY_MS/s/int(/timeout=&/' regress/client/python/actor_base.py"
 
 
 def out_of_rotation(module):
@@ -82,7 +80,7 @@ def released_command(client):
         return [top / "build/actor"], {"GO_DRIVER": "pq" if client == "go_pq" else "pgx"}
     folder = "build/node-sources"  # Node finds a package by the name of its folder.
     top = released_build.tree("sh", "-c", f"[ -d {folder} ] || (mkdir -p {folder}"
-                              f" && cp -r client/node {folder}/fencedb && {NAME_THE_TIMEOUT})")
+                              f" && cp -r client/node {folder}/fencedb)")
     if client == "java":
         return java_command("fencedb.Actor", top / "regress/client/java/actor",
                             top / "client/java/core/src/main/java", with_client=False), {}
