@@ -18,7 +18,7 @@ TIMERS = [*((name, None, ms) for name, ms in FIXED.items()),
           *(("next_reminder", *pair) for pair in zip([0, *REMINDERS], REMINDERS)),
           *(("hanging_connect_pause", str(count), ms) for count, ms in enumerate(HANGING)),
           *((name, *pair) for name in FORMULAS for pair in zip(LEASES, FORMULAS[name]))]
-OF_OWN_POOL = ["wait_overrun", "idle_limit", "ping_after", "ping_deadline", "growth_pause",
+OF_OWN_POOL = ["idle_limit", "ping_after", "ping_deadline", "growth_pause",
                "growth_pause_after_break"]
 CLIENT = variant.TOP / "client"
 

@@ -132,7 +132,7 @@ class Actor:
     def warm_up(self):
         """A login and the first calls of two backends can outlast a short lease. This spends that
         time on another key, which it may lose, and stores no row of `work`."""
-        assert self.ask("job warm-up 1 - - own[ insert:o fail ]") in ("other", "refused")
+        assert self.ask("job warm-up 1 - - own[ insert:o fail ] throw") in ("other", "refused")
         self.ignored = len(self.program.said())  # A scene must not count that loss as its own.
 
     def lead(self, words):

@@ -73,20 +73,16 @@ def test_a_gap_is_not_taken_for_a_trim(stage):
 
 @EVERYWHERE
 def test_a_trim_may_follow_a_reader_but_not_overtake_it(stage):
-    def trim(through):
-        writer = stage.one("SELECT writer FROM oplog_metadata WHERE key = 'k'")
-        stage.one(f"SELECT fenced_drop_prefix('scene', 'k', 2, '{writer}', {through})")
-
     a = stage.actor()
     write_log(stage, "k", range(1, LONGER_THAN_A_PAGE + 1))
     assert a.ask("acquire k 0") == "2"
 
     followed = a.send("read k 1 pause").paused()
-    trim(1)
+    assert a.ask("trim k 1") == "1"
     assert followed.go().split(",") == [str(idx) for idx in range(1, LONGER_THAN_A_PAGE + 1)]
 
     overtaken = a.send("read k - pause").paused()
-    trim(LONGER_THAN_A_PAGE - 1)
+    assert a.ask(f"trim k {LONGER_THAN_A_PAGE - 1}").isdigit()
     overtaken.go()
     assert trimmed_by(overtaken) == LONGER_THAN_A_PAGE - 1
 

@@ -235,12 +235,12 @@ def test_a_nested_acquire_does_not_queue(stage):
 
 @ON_POSTGRESQL
 @minimal
-def test_a_release_wakes_the_next_waiter_and_so_does_a_release_during_a_poll(stage):
+def test_a_release_wakes_the_next_waiter_and_so_does_a_release_during_a_poll(stage, monkeypatch):
     def wins_before_its_next_poll(key, during):
         assert a.ask(f"acquire {key} 0") == "1"
         waiter = a.send(f"acquire {key} -")
         a.await_line(key, ME, ME)
-        overtakes = during and stage.client in cast.GO  # the others have one connection for calls
+        overtakes = during and stage.client in cast.GO  # The others' release waits for the poll.
         if overtakes:  # a younger wait would soon poll again anyway
             holds_for(5, lambda: not waiter.reply())
         a.proxy(f"hold-answer {ME}")
@@ -257,6 +257,8 @@ def test_a_release_wakes_the_next_waiter_and_so_does_a_release_during_a_poll(sta
         assert waiter.answer() == "2"
         return time.monotonic() - began < SLOW_POLL
 
+    if stage.client in cast.GO:
+        monkeypatch.setenv("MAX_CONNECTIONS", "3")
     a = Busy(stage)
     some_key(lambda key: wins_before_its_next_poll(key, during=False))
     some_key(lambda key: wins_before_its_next_poll(key, during=True))
