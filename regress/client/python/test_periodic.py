@@ -150,8 +150,8 @@ async def test_owning_takes_a_tick_and_logs_each_skip(open_session, database, aw
     assert (runs, tick(database)) == ([5, 3], 1577923200)
     assert [(one.levelname, one.getMessage().split("because ")[1]) for one in caplog.records] == [
         ("INFO", "it is done"), ("INFO", "it is done"),
-        ("WARNING", "the later tick 1577923200 is done"), ("INFO", "rival holds the key"),
-        ("INFO", "it last ran less than 3600 s ago")]
+        ("WARNING", "the later tick 1577923200 (2020-01-02) is done"),
+        ("INFO", "rival holds the key"), ("INFO", "it last ran less than 3600 s ago")]
 
 
 @on_both_runtimes
