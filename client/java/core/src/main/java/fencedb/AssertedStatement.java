@@ -41,7 +41,12 @@ final class AssertedStatement {
       case STATEMENT, FETCH, SAVEPOINT, ROLE -> {
         RoundTrip trip = new RoundTrip();
         transaction.parts.forEach(part -> part.addAssertionIfDue(trip));
-        trip.send(transaction.connection);
+        try {
+          trip.send(transaction.connection);
+        } catch (SQLException e) {
+          // With these classes of SQLSTATE, the database lacks Fence, or the role lacks the grant.
+          throw SqlErrors.stateOf(e).matches("(3F|42).*") ? HookedConnection.refusedByHook(e) : e;
+        }
       }
       default -> {} // SET and LOCK go first, because an assertion takes the snapshot.
     }

@@ -318,7 +318,7 @@ final class HookedConnection {
   }
 
   /** Keeps the current jobs due, because the statement would have run without the hook. */
-  private static SQLException refusedByHook(SQLException error) {
+  static SQLException refusedByHook(SQLException error) {
     CurrentBlock.jobs().forEach(job -> job.statementRefused(Errors.describe(error)));
     return error;
   }
