@@ -171,7 +171,8 @@ class HookedCall {
       const cut = async () => {
         // After a pause, timers run before the socket is read, which may tell of the COMMIT.
         if (this.#isPipelined && this.#isAutocommit) await nextTurn().then(nextTurn);
-        const isHarmless = ownership.isOutlasted
+        // Sequelize sends settings for a new client, which another caller may be waiting for.
+        const isHarmless = ownership.isOutlasted || this.#kind === 'setting'
           || this.#isAutocommit && this.#query.streams && lease.state !== 'lost';
         const isRunning = !this.#connection.client.readyForQuery && !this.#sendsCommit;
         // A cut would fail the next borrower too. The hook cannot see a release to Knex's pool.

@@ -8,7 +8,7 @@ const pg = require('pg');
 const copy = require('pg-copy-streams');
 const Cursor = require('pg-cursor');
 const QueryStream = require('pg-query-stream');
-const { ask, newKey, open, session, takeOver, until } = require('../place');
+const { ask, newKey, open, proxy, session, takeOver, until } = require('../place');
 
 const NEWER_PG = { skip: process.env.OLDEST_PG && 'that pg lacks the option' };
 const insert = (n) => `INSERT INTO note VALUES (${n})`;
@@ -279,4 +279,20 @@ test('a generator, whose code would run after its block, is refused as work', as
   await assert.rejects(keys.acquire('app', key, work), /TypeError: .* not a generator/);
   await assert.rejects(keys.once('app', key, 1, work), /TypeError: .* not a generator/);
   assert.equal(await keys.once('app', key, 1, () => 'ran'), 'ran');
+});
+
+test('a loss does not cut a setting, which may be the set-up of a shared client', async (t) => {
+  const { port, order } = await proxy(t), client = followOwner(new pg.Client({ port }));
+  t.after(() => client.end());
+  await client.connect();
+  await order('hold SET TIME ZONE');
+  await session(t).acquire('app', newKey(), async (owner) => {
+    const setUp = client.query("SET TIME ZONE 'UTC'");
+    await until(async () => await order('unspent') === '0');
+    await ask(`SELECT fence.fence_depose('app', '${owner.key}')`);
+    await assert.rejects(owner.check(), Refused);
+    await order('free');
+    await setUp;
+  });
+  await client.query('SELECT 1');
 });
