@@ -2,7 +2,6 @@
 import pytest
 from client.scenes.scene_stage import plays
 
-ON_SQLITE = plays("sqlite")
 # Each of these fails, and makes SQLite roll the whole transaction back.
 ROLLBACKS = {
     "conflict": "INSERT OR ROLLBACK INTO note VALUES (1, '')",
@@ -26,7 +25,7 @@ def notes(stage):
 
 
 @pytest.mark.parametrize("cause", ROLLBACKS)
-@ON_SQLITE
+@plays("sqlite")
 def test_nothing_is_stored_after_sqlite_has_rolled_back(stage, owner, cause):
     late = owner.send(f"script k {insert(1)}; {ROLLBACKS[cause]}; pause; {insert(2)};"
                       f" BEGIN; {insert(3)}; COMMIT").paused()
@@ -37,7 +36,7 @@ def test_nothing_is_stored_after_sqlite_has_rolled_back(stage, owner, cause):
     assert notes(stage) == [4]
 
 
-@ON_SQLITE
+@plays("sqlite", without={"cpp"})  # Any error ends its transaction.
 def test_a_duplicate_savepoints_and_ddl_leave_the_transaction_whole(stage, owner):
     statements = [insert(1), insert(1), insert(2), "SAVEPOINT s", insert(3), "ROLLBACK TO s",
                   insert(4), "RELEASE s", "CREATE INDEX by_filler ON note(filler)", insert(5)]
