@@ -133,17 +133,20 @@ test('a statement that a loss cuts is in doubt, unless the server has stopped it
 });
 
 test('a job stays due while a statement is running that its work did not start', async (t) => {
-  const client = await hookedClient(t), blocker = await open(t), key = newKey();
-  const { promise, resolve } = Promise.withResolvers();
-  const refused = assert.rejects(promise.then((owner) => owner.use(() =>
-    client.query('INSERT INTO note SELECT 1 FROM pg_advisory_xact_lock(1)'))), Refused);
-  await blocker.query('SELECT pg_advisory_lock(1)');
-  await assert.rejects(keys(t).once('app', key, 1, async (owner) => {
-    resolve(owner);
-    await until(async () => (await ask('SELECT 1 FROM pg_locks WHERE NOT granted')).length > 0);
-  }), /is not done, because .* still open/);
-  await blocker.query('SELECT pg_advisory_unlock(1)');
-  await refused;
-  assert.deepEqual(await tick(key), []);
+  const blocker = await open(t), write = 'INSERT INTO note SELECT 1 FROM pg_advisory_xact_lock(1)';
+  for (const text of [write, `/* not pipelined */ ${write}`]) {
+    const client = await hookedClient(t), key = newKey();
+    const { promise, resolve } = Promise.withResolvers();
+    const refused = assert.rejects(
+      promise.then((owner) => owner.use(() => client.query(text))), Refused);
+    await blocker.query('SELECT pg_advisory_lock(1)');
+    await assert.rejects(keys(t).once('app', key, 1, async (owner) => {
+      resolve(owner);
+      await until(async () => (await ask('SELECT 1 FROM pg_locks WHERE NOT granted')).length > 0);
+    }), /is not done, because .* still open/);
+    await refused;
+    await blocker.query('SELECT pg_advisory_unlock(1)');
+    assert.deepEqual(await tick(key), []);
+  }
   await stored();
 });
