@@ -91,8 +91,7 @@ void check_call(bool done, const char* call) {
 
 std::vector<char*> pointers_to(std::vector<std::string>& texts) {
   std::vector<char*> pointers(texts.size() + 1);
-  std::transform(texts.begin(), texts.end(), pointers.begin(),
-                 [](std::string& text) { return text.data(); });
+  std::ranges::transform(texts, pointers.begin(), [](std::string& text) { return text.data(); });
   return pointers;
 }
 
@@ -101,8 +100,7 @@ void add_inherited(std::vector<std::string>* variables) {
   for (char** inherited = environ; *inherited != nullptr; ++inherited) {
     const std::string_view line = *inherited;
     const std::string_view name = line.substr(0, line.find('=') + 1);
-    if (std::none_of(own.begin(), own.end(),
-                     [&](const std::string& one) { return one.rfind(name, 0) == 0; })) {
+    if (std::ranges::none_of(own, [&](const std::string& one) { return one.starts_with(name); })) {
       variables->emplace_back(line);
     }
   }
