@@ -3,7 +3,7 @@
 const { SQL, asQuery, isTrue } = require('../connection/statements');
 const { Refused, SetupError, refusalIn } = require('../errors');
 const { WHY_NOT } = require('../transaction/job_verdict');
-const { refusalFor } = require('./current_block');
+const { keepJobsDue, refusalFor } = require('./current_block');
 /** @import { Sql } from '../connection/statements' */
 /** @import { Ownership } from '../transaction/ownership' */
 /** @import { HookedConnection } from './connection_state' */
@@ -85,6 +85,8 @@ class HookedTransaction {
   async explainAssertion(error) {
     const { lease } = this;
     delete error.where;  // that member can quote the writer
+    // With these classes of SQLSTATE, the database lacks Fence, or the role lacks the grant.
+    if (/^(3F|42)/.test(error.code)) keepJobsDue([this], error.message);
     const isOwned = refusalIn(error) instanceof Refused
       && await lease.session.call(SQL.check, lease.me).catch(() => false);
     return isOwned ? this.#inAnotherDatabase() : error;
