@@ -305,7 +305,7 @@ class Pool:
 
     async def close_surplus(self) -> None:
         with suppress(Exception):  # of the application's pool, which must not end the renewals
-            await self.close_idle(self.slots.further(), since=now() - IDLE_LIMIT)
+            await self.close_idle(self.slots.shared + self.slots.spare, since=now() - IDLE_LIMIT)
 
     def note_writing(self, is_open: Callable[[], object]) -> None:
         """This thread may hold the SQLite file's write lock for as long as `is_open()`."""

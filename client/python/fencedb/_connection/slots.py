@@ -139,8 +139,5 @@ class Slots:
     def count_idle(self) -> int:
         return sum(bool(one.db) and one not in self.users for one in self.shared)
 
-    def further(self) -> list[Connection]:
-        return self.shared + self.spare
-
     def all(self) -> list[Connection]:
-        return [self.main, *self.further()]
+        return [self.main, *self.shared, *self.spare]

@@ -52,14 +52,10 @@ async def end_ownership(ownership: Ownership, error: BaseException | None) -> No
             ownership.connection or any(one.may_be_open() for one in ownership.joined)))
 
 
-def hooked(ownership: Ownership) -> list[HookedTransaction]:
-    return list(ownership.hooked)
-
-
 async def forget_ended(ownership: Ownership) -> None:
-    if any(is_ended_thread(one.connection.first_user) for one in hooked(ownership)):
+    if any(is_ended_thread(one.connection.first_user) for one in list(ownership.hooked)):
         gc.collect()  # That thread's scoped_session would keep its transaction, and so the key.
-    for one in hooked(ownership):
+    for one in list(ownership.hooked):
         if not one.connection.is_in_call() and one.connection.status() in (IDLE, BROKEN):
             await one.leave_owner()
 
@@ -111,9 +107,10 @@ async def is_in_progress(ownership: Ownership, joined: Joined) -> bool:
 
 async def outlasting_transaction(ownership: Ownership) -> HookedTransaction | Joined | None:
     """Returns the open transaction that must carry the mark or the release, if there is one."""
-    job, hooked_ids = ownership.job, [one.txid for one in hooked(ownership) if one.txid]
+    job, hooked = ownership.job, list(ownership.hooked)
+    hooked_ids = [one.txid for one in hooked if one.txid]
     found: list[HookedTransaction | Joined] = [
-        one for one in hooked(ownership) if job and await must_carry_mark(ownership, job, one)]
+        one for one in hooked if job and await must_carry_mark(ownership, job, one)]
     found += [one for one in ownership.joined if one.may_be_open() and (
         one.sqlite or one.xid not in hooked_ids and await is_in_progress(ownership, one))]
     if len(found) > 1 or ownership.connection:
