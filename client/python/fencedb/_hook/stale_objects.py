@@ -129,18 +129,17 @@ def may_equal(value: Any, stored: Any) -> bool:
     if isinstance(value, list) and isinstance(stored, list):
         return len(value) == len(stored) and all(map(may_equal, value, stored))
     if isinstance(value, COMPARED) and isinstance(stored, COMPARED):
+        if isinstance(value, bool) != isinstance(stored, bool):  # In JSON, true is not 1.
+            return False
         return value == stored or (value != value and stored != stored)  # NaN differs from itself.
     return True
 
 
-def is_stamp(stored: Any) -> bool:
+def may_hold(stored: Any, value: Any) -> bool:
     """A stamp such as last_login changes without a key, so only whether it is NULL is compared.
     Unlike a deadline, it cannot lie after tomorrow, whatever its time zone is."""
-    return isinstance(stored, date) and stored.toordinal() <= datetime.now(UTC).toordinal() + 1
-
-
-def may_hold(stored: Any, value: Any) -> bool:
-    return value is not None if is_stamp(stored) else may_equal(value, stored)
+    is_stamp = isinstance(stored, date) and stored.toordinal() <= datetime.now(UTC).toordinal() + 1
+    return value is not None if is_stamp else may_equal(value, stored)
 
 
 def require_unchanged(name: str, expected: Mapping[Any, Iterable[Any]], row: Mapping[Any, Any],
