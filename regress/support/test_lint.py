@@ -15,8 +15,9 @@ pytestmark = pytest.mark.lint
 # A folder may include itself and those before it. The last is the root of the tree.
 ORDER = ["hash", "base", "json", "call", "lock", "table", "engine", "state", "txn", "shard",
          "oplog", "delegation", "lease", "protect", "admin", "diagnose", "view", "."]
-# Connection holds a Transaction, the ApplicationWrites and the ProtectedTables by value.
+# Connection holds a Transaction, the ApplicationWrites, the Loan and the ProtectedTables by value.
 EXCEPTIONS = {("sqlite_ext/engine/connection.h", "sqlite_ext/txn/application_writes.h"),
+              ("sqlite_ext/engine/connection.h", "sqlite_ext/txn/loan.h"),
               ("sqlite_ext/engine/connection.h", "sqlite_ext/txn/transaction.h"),
               ("sqlite_ext/engine/connection.h", "sqlite_ext/protect/protected_tables.h")}
 TREES = ("core", "pg_ext", "sqlite_ext")
