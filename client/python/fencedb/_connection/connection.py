@@ -8,7 +8,7 @@ from .._runtime import GiveUp, never
 from .statements import Sql
 
 ENDED = ("the transaction has already ended; do not commit it, roll it back or ignore its errors;"
-         " the writes before a COMMIT of your own are stored")
+         " if you have sent a COMMIT of your own, the writes before it are stored")
 HOOKED = "_fence_guard"  # A connection has this attribute while a hooked or wrapped pool lends it.
 
 
