@@ -6,6 +6,7 @@
 
 #include <cstdio>
 #include <future>
+#include <map>
 #include <thread>
 
 using fence::Duration;
