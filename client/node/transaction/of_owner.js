@@ -121,7 +121,6 @@ class Transaction {
 
   async assert(call = this.call.bind(this)) {
     [, this.#xid] = await asQuery(call)(...portable(this.#lease, 'fence_assert'));
-    if (this.connection.sqlite) this.watch.beginLoan();
   }
 
   /** A call as the owner. @param {Sql} sql @param {unknown[]} values */

@@ -115,6 +115,7 @@ class Ownership {
       const { connection } = transaction, scope = { transaction, lease, queue: new Queue() };
       try {
         await transaction.beginAsserted();
+        if (transaction.connection.sqlite) transaction.watch.beginLoan();
         lease.stallWatch.note();
         // The server's last message can arrive together with the reply.
         if (!connection.db) throw new ConnectionLost('the connection broke');

@@ -149,7 +149,7 @@ def test_the_leader_of_the_guide(build_leader, engine, place, database, start, r
 def test_the_manuals_job_request_and_fleet(build_leader, place, database, place_server, start):
     text = GUIDE.read_text() + (variant.TOP / "docs/reference/go.md").read_text()
     blocks = [body for _, body in transcript.BLOCK.findall(text)]
-    leader, job, pool, request, fleet = (next(body for body in blocks if words in body) for words in (
+    leader, job, pool, request, fleet = (next(one for one in blocks if words in one) for words in (
         "// leader.go", "session.Once(", "WithMaxConnections", "settle :=", "session.Join("))
     lead = leader[leader.index("\tcheck(session.Lead("):leader.index("}\n\nfunc check")]
     program = build_leader(
