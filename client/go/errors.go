@@ -14,7 +14,8 @@ var (
 	ErrRefused = errors.New("refused")
 	// ErrContended means that another owner still had the key when the wait ended.
 	ErrContended = errors.New("contended")
-	// ErrConflict means that the log has another entry at this idx.
+	// ErrConflict means that the log has another entry at this idx, or that a transaction has called
+	// Owner.Finish again.
 	ErrConflict = errors.New("conflict")
 	// ErrSetup means that Fence is missing, too old or misconfigured. The message says what to do.
 	ErrSetup = errors.New("not set up")

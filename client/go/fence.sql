@@ -1815,7 +1815,7 @@ END $$;
 -- can at most have its own commit refused. The settings, after the prefix fence_internal:
 --
 --   statement  the start and the text of the statement that first locked or asserted a key
---   resent     the facts for the refusal of the first entry that was sent again
+--   resent     the facts for the refusal of the first entry or job's mark that was sent again
 
 -- Whether the transaction has written a table that is neither Fence's nor temporary. With anywhere,
 -- a temporary table, an entry and a value count too. The transaction's ID would not tell, because
@@ -1860,8 +1860,8 @@ BEGIN
       AND (p.provolatile = 'v' OR p.oid >= 16384 AND p.pronamespace <> 'fence'::regnamespace));
 END $$;
 
--- For an append that has stored nothing. Its transaction may be a repeat of the one that did.
-CREATE OR REPLACE FUNCTION fence_internal.note_resend(me fence_internal.claimant, resent_idx bigint)
+-- For a call whose entry another transaction has stored. Without an idx, it is a job's mark.
+CREATE OR REPLACE FUNCTION fence_internal.note_repeat(me fence_internal.claimant, resent_idx bigint)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM set_config('fence_internal.resent', jsonb_build_object('namespace', me.ns, 'key', me.key,
@@ -1869,9 +1869,15 @@ BEGIN
       'asserted_writer', fence_internal.fingerprint(me.writer),
       'stored_writer', fence_internal.fingerprint(me.writer),
       'already_stored', true, 'n', resent_idx)::text, true)
-  FROM fence_internal.entry AS e
+  WHERE coalesce(current_setting('fence_internal.resent', true), '') = '';
+END $$;
+
+-- For an append that has stored nothing. Its transaction may be a repeat of the one that did.
+CREATE OR REPLACE FUNCTION fence_internal.note_resend(me fence_internal.claimant, resent_idx bigint)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.note_repeat(me, resent_idx) FROM fence_internal.entry AS e
   WHERE (e.namespace, e.key, e.idx, e.epoch) = (me.ns, me.key, resent_idx, me.epoch)
-    AND coalesce(current_setting('fence_internal.resent', true), '') = ''
     AND fence_internal.status_since(e.xmin, pg_current_xact_id()) IS DISTINCT FROM 'in progress';
 END $$;
 
@@ -1890,12 +1896,17 @@ DECLARE
 BEGIN
   IF resent IS NOT NULL THEN
     IF fence_internal.has_written() THEN
-      PERFORM fence_internal.refuse(ARRAY['ZF013',
-        'index_conflict: idx %6$s of %1$s was already stored, so this transaction would repeat its'
-        ' other writes',
-        'treat an exact retry as done; otherwise call fenced_append_many, and skip the other'
-        ' writes if it returns 0'], resent->>'namespace', resent->>'key',
-        resent);
+      PERFORM fence_internal.refuse(
+        CASE WHEN resent->>'n' IS NULL THEN ARRAY['ZF013',
+          'index_conflict: another transaction has already finished this run of %1$s, so this one'
+          ' cannot commit its writes',
+          'treat an exact retry as done; otherwise call finish only in the job''s last writing'
+          ' transaction'] ELSE ARRAY['ZF013',
+          'index_conflict: idx %6$s of %1$s was already stored, so this transaction would repeat'
+          ' its other writes',
+          'treat an exact retry as done; otherwise call fenced_append_many, and skip the other'
+          ' writes if it returns 0'] END,
+        resent->>'namespace', resent->>'key', resent);
     END IF;
   -- No query runs at a driver's Sync. The texts are compared too, because a test's fake clock can
   -- stand still.
@@ -5969,6 +5980,14 @@ BEGIN
     WHERE fence_internal.step_state(w.word) = 'open elsewhere'));
 END $$;
 
+-- Whether this epoch has marked this run. One owner may run several ticks.
+CREATE OR REPLACE FUNCTION fence_internal.has_finished(me fence_internal.claimant, tick bigint,
+  date_ms bigint)
+RETURNS boolean LANGUAGE sql
+RETURN ((fence_internal.mark(me, 'fence.finished')).epoch = me.epoch
+  AND (tick IS NULL OR tick = (fence_internal.mark(me, 'fence.tick')).number)
+  AND (date_ms IS NULL OR date_ms = (fence_internal.mark(me, 'fence.started')).number)) IS TRUE;
+
 CREATE OR REPLACE FUNCTION fence.fence_finish(namespace text, key text, epoch bigint, writer text,
   run text,
   steps text DEFAULT NULL)
@@ -5987,11 +6006,7 @@ BEGIN
   words := fence_internal.checked_steps(me, steps);
   PERFORM fence_internal.admit(me, 'own');
   IF words IS NOT NULL THEN
-    -- One owner may run several ticks.
-    IF (fence_internal.mark(me, 'fence.finished')).epoch = me.epoch
-      AND (tick IS NULL OR tick = (fence_internal.mark(me, 'fence.tick')).number)
-      AND (date_ms IS NULL OR date_ms = (fence_internal.mark(me, 'fence.started')).number)
-    THEN
+    IF fence_internal.has_finished(me, tick, date_ms) THEN
       PERFORM fence_internal.commit_like_a_write();
       RETURN true;
     END IF;
@@ -6000,6 +6015,18 @@ BEGIN
       WHERE fence_internal.step_state(w.word) NOT IN ('committed', 'open here'))
     THEN
       RETURN false;
+    END IF;
+  ELSE
+    -- Another session of the owner may be marking this run.
+    PERFORM fence_internal.admit(me, 'write'), fence_internal.own(me),
+      fence_internal.lock_owner(me);
+    IF fence_internal.has_finished(me, tick, date_ms) THEN
+      -- fence.finished would not tell who has marked it, because two runs can end in a millisecond.
+      PERFORM fence_internal.note_repeat(me, NULL) WHERE NOT EXISTS (
+        SELECT FROM fence_internal.value AS v
+        WHERE (v.namespace, v.key, v.epoch) = (me.ns, me.key, me.epoch)
+          AND v.name IN ('fence.tick', 'fence.started')
+          AND fence_internal.status_since(v.xmin, pg_current_xact_id()) = 'in progress');
     END IF;
   END IF;
   -- This locks out the owner's other sessions, one of which may be marking a later tick.
@@ -9941,10 +9968,12 @@ COMMENT ON FUNCTION fence.fence_step(text, text, bigint, text, text) IS
 'Deprecated: only the clients of 0.10.0 call it, and the release after 0.11.0 removes it. Use'
   ' fence_assert.';
 COMMENT ON FUNCTION fence.fence_finish(text, text, bigint, text, text, text) IS
-'Asserts the key, marks a run of fence_once as done in this transaction, and returns true. With'
-  ' steps '''' or ''failed'', it returns true at once if this epoch has marked the run; otherwise'
-  ' '''' marks it, and ''failed'' returns false without writing. Raises ZF010 for a malformed run'
-  ' or steps, and one of ZF001 to ZF004 if the epoch and writer do not own the key.';
+'Asserts the key, marks a run of fence_once as done in this transaction, and returns true. Without'
+  ' steps, the commit raises ZF013 if another transaction has marked the run and this one has'
+  ' written rows of your tables. With steps '''' or ''failed'', it returns true at once if this'
+  ' epoch has marked the run; otherwise '''' marks it, and ''failed'' returns false without'
+  ' writing. Raises ZF010 for a malformed run or steps, and one of ZF001 to ZF004 if the epoch and'
+  ' writer do not own the key.';
 COMMENT ON FUNCTION fence.fence_acquire(text, text, bigint, bigint) IS
 'Takes a key for lease_ms (0, or 100 to 86400000), waiting up to wait_ms (0 to 86400000) for'
   ' another owner''s lease to end, and returns {"epoch", "writer", "last", "remaining_ms"}. Inside'

@@ -858,7 +858,7 @@ export class Refused extends FenceError {
 }
 /** Another owner's lease was still running when the wait ended. */
 export class Contended extends FenceError {}
-/** The log already has another entry at this idx. */
+/** The log already has another entry at this idx, or a transaction has called `finish` again. */
 export class Conflict extends FenceError {}
 /** Fence is missing, too old or misconfigured. The message says what to do. */
 export class SetupError extends FenceError {}

@@ -71,6 +71,7 @@ enum class Layer {
   try_snapshot,        // PostgreSQL: a try fails if the key changed hands during its statement
   release_asserts,     // a late release is refused beside writes that nothing else asserts
   resend_alone,        // a transaction that resends an entry commits no other writes
+  finish_alone,        // nor does one that finishes a job's run again
   key_hidden,          // PostgreSQL: a refusal hides a row's key from a role that cannot read it
   swapped_name,        // PostgreSQL: a table that takes a protected one's name must be protected
   section_grace,       // a waiter lets the holder's open transactions finish before it revokes

@@ -21,6 +21,11 @@ const Reason bad_run = {Code::out_of_range, "run is not valid",
 const Reason bad_steps = {
     Code::out_of_range, "steps is not valid",
     "pass an empty text to mark the run, or the word failed to ask whether it is marked"};
+const Reason finished_beside_writes = {
+    Code::index_conflict,
+    "another transaction has already finished this run of %k, so this one cannot commit its writes",
+    "treat an exact retry as done; otherwise call finish only in the job's last writing "
+    "transaction"};
 }  // namespace reasons
 
 namespace {

@@ -166,6 +166,7 @@ extern const Reason no_schedule;
 extern const Reason bad_waited_ms;
 extern const Reason bad_run;
 extern const Reason bad_steps;
+extern const Reason finished_beside_writes;
 }  // namespace reasons
 
 }  // namespace fence

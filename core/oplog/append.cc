@@ -29,6 +29,17 @@ const Reason resent_beside_writes = {
     "it returns 0"};
 }  // namespace reasons
 
+Refusal repeat_refusal(const Reason& reason, std::string_view ns, std::string_view key,
+                       const Claimant& caller, int64_t idx) noexcept {
+  Refusal refusal =
+      ownership_refusal(&reason, record_of_row(caller.epoch, caller.writer, false), caller);
+  refusal.ns = ns;
+  refusal.key = key;
+  refusal.number = idx;
+  refusal.already_stored = true;
+  return refusal;
+}
+
 int64_t trimmed_after(int64_t through, const LogEnd& end) noexcept {
   const int64_t reached = through < end.last_ever() ? through : end.last_ever();
   return reached > end.trimmed ? reached : end.trimmed;

@@ -8,6 +8,7 @@
 
 #include "core/base/refusal.h"
 #include "core/base/writer.h"
+#include "core/state/ownership.h"
 
 namespace fence {
 
@@ -61,6 +62,10 @@ extern const Reason below_trim;
 extern const Reason not_the_last;
 extern const Reason resent_beside_writes;
 }  // namespace reasons
+
+// What the COMMIT of a repeated transaction raises if it has written rows of the application.
+Refusal repeat_refusal(const Reason& reason, std::string_view ns, std::string_view key,
+                       const Claimant& caller, int64_t idx = 0) noexcept;
 
 // The two halves of a batch, read in step without copying: a JSON array of idx and framed payloads.
 //

@@ -8,6 +8,7 @@
 #include "pg_ext/state/lease_clock.h"
 #include "pg_ext/txn/access.h"
 #include "pg_ext/txn/owned_write.h"
+#include "pg_ext/txn/whole_transaction.h"
 
 extern "C" {
 #include "access/transam.h"
@@ -38,6 +39,13 @@ JobMarks find_marks(const RecordName& name, const StoredRecord& record) {
   JobMarks marks;
   read_marks(&marks, mark_reader(name, record));
   return marks;
+}
+
+// Whether this transaction has marked a run. The time in finished_mark would not tell, because two
+// runs can end in one millisecond.
+bool has_own_mark(const RecordName& name, const StoredRecord& record) {
+  return find_value(name, record, tick_mark).is_own ||
+         find_value(name, record, started_mark).is_own;
 }
 
 JobVerdict check_job(const RecordName& name, const JobRequest& request, const JobMarks& marks) {
@@ -199,12 +207,18 @@ FENCE_FUNCTION(fence_pg_finish) {
   }
   OwnedWrite write(fcinfo, call);
   write.check_owner();
-  write.exclude_other_sessions();  // one of which may be marking a later tick
-  write_marks(find_marks(call.name, write.record()), run.value, unix_ms(),
-              [&](std::string_view mark, std::string_view text) {
-                write.change_value(mark, &text);
-                return true;
-              });
+  write.exclude_other_sessions();  // one of which may be marking this run, or a later tick
+  const JobMarks marks = find_marks(call.name, write.record());
+  if (arguments.is_null(5) && !write.is_bare() &&
+      has_finished(marks, call.claimant.epoch, run.value) &&
+      !has_own_mark(call.name, write.record()) && layer(Layer::finish_alone)) {
+    note_repeat(repeat_refusal(reasons::finished_beside_writes, call.name.ns, call.name.key,
+                               call.claimant));
+  }
+  write_marks(marks, run.value, unix_ms(), [&](std::string_view mark, std::string_view text) {
+    write.change_value(mark, &text);
+    return true;
+  });
   commit_like_a_write();
   write.end({});
   PG_RETURN_BOOL(true);

@@ -131,15 +131,9 @@ void Append::check_repeat(int64_t idx) const {
     own = is_own_row(scan.row());
     return !own;
   });
-  if (!own) {
-    Refusal refusal =
-        ownership_refusal(&reasons::resent_beside_writes,
-                          record_of_row(epoch(), call.claimant.writer, false), call.claimant);
-    refusal.ns = call.name.ns;
-    refusal.key = call.name.key;
-    refusal.number = idx;
-    refusal.already_stored = true;
-    note_resend(refusal);
+  if (!own && layer(Layer::resend_alone)) {
+    note_repeat(repeat_refusal(reasons::resent_beside_writes, call.name.ns, call.name.key,
+                               call.claimant, idx));
   }
 }
 

@@ -61,6 +61,7 @@ struct StoredValue {
   bool exists = false;
   int64_t epoch = unfenced_epoch;
   std::string_view value;
+  bool is_own = false;    // this transaction has stored it
   ItemPointerData row{};  // valid also where it says that the value was removed
 };
 StoredValue find_value(const RecordName& name, const StoredRecord& record,

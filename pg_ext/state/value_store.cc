@@ -69,6 +69,7 @@ StoredValue find_value(const RecordName& name, const StoredRecord& record,
     }
     found.exists = !is_null_at(scan.row(), column_value);
     found.epoch = number_at(scan.row(), column_epoch);
+    found.is_own = is_own_row(scan.row());
     found.row = scan.row()->tts_tid;
     if (found.exists) {
       found.value = bytes_at(scan.row(), column_value);

@@ -79,7 +79,7 @@ void on_transaction_end(XactEvent event, void*) {
 void on_savepoint_end(SubXactEvent event, SubTransactionId savepoint, SubTransactionId, void*) {
   if (event == SUBXACT_EVENT_ABORT_SUB) {
     watchdog_rollback(savepoint);
-    undo_resend(savepoint);
+    undo_repeat(savepoint);
     state.assertions.drop_level(GetCurrentTransactionNestLevel(), [](const Assertion& gone) {
       state.locked_keys -= gone.counted ? 1 : 0;
       if (gone.place == state.doomed_claim && layer(Layer::claim_dooms)) {

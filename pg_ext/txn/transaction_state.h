@@ -25,7 +25,7 @@ struct TransactionState {
   // See whole_transaction.h.
   bool lock_judged = false;
   TimestampTz lone_statement = DT_NOBEGIN;  // the start of a SELECT that only locks
-  SubTransactionId resent_in = InvalidSubTransactionId;
+  SubTransactionId repeated_in = InvalidSubTransactionId;
   Assertions assertions;
   Assertions unfenced;  // keys that were written to without an epoch
   Assertions released;  // delegations and keys that are given back with the commit

@@ -20,7 +20,7 @@ TransactionState& state = transaction_state;
 
 // They count only while the transaction's state says so.
 KeptRefusal lone_lock;
-KeptRefusal first_resend;
+KeptRefusal first_repeat;
 
 // A table that has been dropped since has no kind.
 bool is_application_table(Oid table) {
@@ -84,13 +84,13 @@ void check_late_release(const OwnerCall& call, const StoredRecord& record) {
   }
 }
 
-void note_resend(const Refusal& refusal) {
-  if (state.resent_in != InvalidSubTransactionId || !layer(Layer::resend_alone)) {
+void note_repeat(const Refusal& refusal) {
+  if (state.repeated_in != InvalidSubTransactionId) {
     return;
   }
   watch_transaction();
-  first_resend.keep(refusal);
-  state.resent_in = GetCurrentSubTransactionId();
+  first_repeat.keep(refusal);
+  state.repeated_in = GetCurrentSubTransactionId();
   if (is_past_commit_check()) {
     check_whole_transaction();
   }
@@ -101,15 +101,15 @@ void check_whole_transaction() {
   if (state.lone_statement == GetCurrentStatementStartTimestamp()) {
     raise_error(lone_lock.get());
   }
-  if (state.resent_in != InvalidSubTransactionId && has_written()) {
-    raise_error(first_resend.get());
+  if (state.repeated_in != InvalidSubTransactionId && has_written()) {
+    raise_error(first_repeat.get());
   }
 }
 
 // Savepoints are numbered as they begin, so a higher number began inside this one.
-void undo_resend(SubTransactionId savepoint) {
-  if (state.resent_in >= savepoint) {
-    state.resent_in = InvalidSubTransactionId;
+void undo_repeat(SubTransactionId savepoint) {
+  if (state.repeated_in >= savepoint) {
+    state.repeated_in = InvalidSubTransactionId;
   }
 }
 

@@ -1,5 +1,5 @@
 // The rules about what else a transaction does: a lock needs work under it, and neither a late
-// release nor a resent entry may let the application's writes commit.
+// release nor a repeated call may let the application's writes commit.
 #ifndef FENCE_PG_EXT_WHOLE_TRANSACTION_H
 #define FENCE_PG_EXT_WHOLE_TRANSACTION_H
 
@@ -16,12 +16,13 @@ void check_lock_is_used(FunctionCallInfo call, const RecordName& name);
 // nothing. It may be relying on its release for that.
 void check_late_release(const OwnerCall& call, const StoredRecord& record);
 
-// Makes the commit raise this refusal if the transaction has written rows. The first one counts.
-void note_resend(const Refusal& refusal);
+// Call this if another transaction has stored the call's entry or mark. The commit then raises the
+// first such refusal if this transaction has written rows.
+void note_repeat(const Refusal& refusal);
 
 // For the transaction's callbacks.
 void check_whole_transaction();
-void undo_resend(SubTransactionId savepoint);
+void undo_repeat(SubTransactionId savepoint);
 
 }  // namespace fence
 

@@ -42,3 +42,7 @@ def test_a_repeated_transaction(it):
     assert it.ask("SELECT n FROM total") == 1
     it.ask(f"BEGIN; SELECT fence.fenced_append_many({owner}, '{{1}}', '{{paid}}'); {add}; COMMIT")
     assert it.ask("SELECT n FROM total") == 2
+    finish = f"BEGIN; SELECT fence.fence_finish({owner}, '7/'); {add}; COMMIT"
+    it.ask(finish)
+    it.sees(error=it.error_of(finish))
+    assert it.ask("SELECT n FROM total") == 3

@@ -48,6 +48,7 @@ LAYERS = {
     "lock_inside": {"AND fence_internal.only_takes_keys(query)": "AND false"},
     "release_asserts": {"PERFORM fence_internal.check_late_release(me, r);": "NULL;"},
     "resend_alone": {"PERFORM fence_internal.note_resend(me, idx);": "NULL;"},
+    "finish_alone": {"PERFORM fence_internal.note_repeat(me, NULL)": "PERFORM"},
     "try_snapshot": {"IF fence_internal.changed_hands(me, seen, r) THEN": "IF false THEN"},
     "lock_deadline": {"_shared(fence_internal.deadline_lock(lease_ms)) IS NOT NULL":
                       "_shared(0) IS NOT NULL"},

@@ -217,6 +217,13 @@ BEGIN
     WHERE fence_internal.step_state(w.word) = 'open elsewhere'));
 END $$;
 
+-- Whether this epoch has marked this run. One owner may run several ticks.
+CREATE FUNCTION fence_internal.has_finished(me fence_internal.claimant, tick bigint, date_ms bigint)
+RETURNS boolean LANGUAGE sql
+RETURN ((fence_internal.mark(me, 'fence.finished')).epoch = me.epoch
+  AND (tick IS NULL OR tick = (fence_internal.mark(me, 'fence.tick')).number)
+  AND (date_ms IS NULL OR date_ms = (fence_internal.mark(me, 'fence.started')).number)) IS TRUE;
+
 CREATE FUNCTION fence.fence_finish(namespace text, key text, epoch bigint, writer text, run text,
   steps text DEFAULT NULL)
 RETURNS boolean SECURITY DEFINER LANGUAGE plpgsql AS $$
@@ -232,11 +239,7 @@ BEGIN
   words := fence_internal.checked_steps(me, steps);
   PERFORM fence_internal.admit(me, 'own');
   IF words IS NOT NULL THEN
-    -- One owner may run several ticks.
-    IF (fence_internal.mark(me, 'fence.finished')).epoch = me.epoch
-      AND (tick IS NULL OR tick = (fence_internal.mark(me, 'fence.tick')).number)
-      AND (date_ms IS NULL OR date_ms = (fence_internal.mark(me, 'fence.started')).number)
-    THEN
+    IF fence_internal.has_finished(me, tick, date_ms) THEN
       PERFORM fence_internal.commit_like_a_write();
       RETURN true;
     END IF;
@@ -245,6 +248,18 @@ BEGIN
       WHERE fence_internal.step_state(w.word) NOT IN ('committed', 'open here'))
     THEN
       RETURN false;
+    END IF;
+  ELSE
+    -- Another session of the owner may be marking this run.
+    PERFORM fence_internal.admit(me, 'write'), fence_internal.own(me),
+      fence_internal.lock_owner(me);
+    IF fence_internal.has_finished(me, tick, date_ms) THEN
+      -- fence.finished would not tell who has marked it, because two runs can end in a millisecond.
+      PERFORM fence_internal.note_repeat(me, NULL) WHERE NOT EXISTS (
+        SELECT FROM fence_internal.value AS v
+        WHERE (v.namespace, v.key, v.epoch) = (me.ns, me.key, me.epoch)
+          AND v.name IN ('fence.tick', 'fence.started')
+          AND fence_internal.status_since(v.xmin, pg_current_xact_id()) = 'in progress');
     END IF;
   END IF;
   -- This locks out the owner's other sessions, one of which may be marking a later tick.

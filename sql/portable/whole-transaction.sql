@@ -3,7 +3,7 @@
 -- can at most have its own commit refused. The settings, after the prefix fence_internal:
 --
 --   statement  the start and the text of the statement that first locked or asserted a key
---   resent     the facts for the refusal of the first entry that was sent again
+--   resent     the facts for the refusal of the first entry or job's mark that was sent again
 
 -- Whether the transaction has written a table that is neither Fence's nor temporary. With anywhere,
 -- a temporary table, an entry and a value count too. The transaction's ID would not tell, because
@@ -47,8 +47,8 @@ BEGIN
       AND (p.provolatile = 'v' OR p.oid >= 16384 AND p.pronamespace <> 'fence'::regnamespace));
 END $$;
 
--- For an append that has stored nothing. Its transaction may be a repeat of the one that did.
-CREATE FUNCTION fence_internal.note_resend(me fence_internal.claimant, resent_idx bigint)
+-- For a call whose entry another transaction has stored. Without an idx, it is a job's mark.
+CREATE FUNCTION fence_internal.note_repeat(me fence_internal.claimant, resent_idx bigint)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM set_config('fence_internal.resent', jsonb_build_object('namespace', me.ns, 'key', me.key,
@@ -56,9 +56,15 @@ BEGIN
       'asserted_writer', fence_internal.fingerprint(me.writer),
       'stored_writer', fence_internal.fingerprint(me.writer),
       'already_stored', true, 'n', resent_idx)::text, true)
-  FROM fence_internal.entry AS e
+  WHERE coalesce(current_setting('fence_internal.resent', true), '') = '';
+END $$;
+
+-- For an append that has stored nothing. Its transaction may be a repeat of the one that did.
+CREATE FUNCTION fence_internal.note_resend(me fence_internal.claimant, resent_idx bigint)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.note_repeat(me, resent_idx) FROM fence_internal.entry AS e
   WHERE (e.namespace, e.key, e.idx, e.epoch) = (me.ns, me.key, resent_idx, me.epoch)
-    AND coalesce(current_setting('fence_internal.resent', true), '') = ''
     AND fence_internal.status_since(e.xmin, pg_current_xact_id()) IS DISTINCT FROM 'in progress';
 END $$;
 
@@ -77,8 +83,9 @@ DECLARE
 BEGIN
   IF resent IS NOT NULL THEN
     IF fence_internal.has_written() THEN
-      PERFORM fence_internal.refuse(@resent_beside_writes, resent->>'namespace', resent->>'key',
-        resent);
+      PERFORM fence_internal.refuse(
+        CASE WHEN resent->>'n' IS NULL THEN @finished_beside_writes ELSE @resent_beside_writes END,
+        resent->>'namespace', resent->>'key', resent);
     END IF;
   -- No query runs at a driver's Sync. The texts are compared too, because a test's fake clock can
   -- stand still.

@@ -4,6 +4,7 @@
 // random value of the key, which stands for as long as it is the stored one.
 #include "core/base/number.h"
 #include "core/lease/job.h"
+#include "core/oplog/append.h"
 #include "sqlite_ext/base/json_text.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/lease/campaign.h"
@@ -164,6 +165,25 @@ bool judge_steps(Connection* connection, const OwnerCall& call, const JobRun& ru
   return !failure->failed();
 }
 
+// A row does not say which transaction has stored it, so the transaction remembers its own marks.
+// A call with steps never gets here for a run that is finished.
+bool note_mark(Connection* connection, const OwnerCall& call, const JobMarks& marks,
+               const JobRun& run, Failure* failure) noexcept {
+  Transaction& transaction = connection->transaction;
+  const auto& [ns, key] = call.name;
+  if (has_finished(marks, call.claimant.epoch, run)) {
+    return transaction.marked.find(ns, key) != nullptr || !layer(Layer::finish_alone) ||
+           note_repeat(connection,
+                       repeat_refusal(reasons::finished_beside_writes, ns, key, call.claimant),
+                       failure);
+  }
+  if (transaction.enlisted() && (marks_tick(marks, run) || run.date_ms.known) &&
+      !transaction.marked.add(ns, key, call.claimant.epoch, transaction.level)) {
+    failure->out_of_memory();
+  }
+  return !failure->failed();
+}
+
 bool mark_run(Connection* connection, const OwnerCall& call, const JobRun& run,
               WriteProgress* progress, Failure* failure) noexcept {
   LogState log;
@@ -171,7 +191,8 @@ bool mark_run(Connection* connection, const OwnerCall& call, const JobRun& run,
   if (!check_epoch_used(connection, call, failure) ||
       !judge_writer(connection, call, &log, failure, judge_owner_mode) ||
       !remember_epoch(connection, call, failure) ||
-      !find_marks(connection, call.name, log, &marks, failure)) {
+      !find_marks(connection, call.name, log, &marks, failure) ||
+      !note_mark(connection, call, marks, run, failure)) {
     return false;
   }
   progress->partial = true;

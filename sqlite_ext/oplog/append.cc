@@ -125,8 +125,8 @@ bool note_stored(Connection* connection, int count, Failure* failure) noexcept {
 // The call's entry was there already. If an earlier transaction stored it, COMMIT checks that this
 // one has written nothing else.
 bool note_resend(Connection* connection, const AppendCall& call, Failure* failure) noexcept {
-  Transaction& transaction = connection->transaction;
-  if (!transaction.enlisted() || transaction.resent.size() > 0) {
+  const Transaction& transaction = connection->transaction;
+  if (!transaction.enlisted() || transaction.repeated.size() > 0 || !layer(Layer::resend_alone)) {
     return true;
   }
   const LogName& name = call.owner.name;
@@ -136,15 +136,11 @@ bool note_resend(Connection* connection, const AppendCall& call, Failure* failur
     return false;
   }
   const int64_t* first = transaction.first_entry.find({}, {});
-  if (first != nullptr && *first <= rowid) {
-    return true;
-  }
-  connection->writes.forget_staged(connection);
-  transaction.resender = call.owner.claimant;
-  if (!transaction.resent.push(name.ns, name.key, idx, transaction.level)) {
-    failure->out_of_memory();
-  }
-  return !failure->failed();
+  return (first != nullptr && *first <= rowid) ||
+         note_repeat(connection,
+                     repeat_refusal(reasons::resent_beside_writes, name.ns, name.key,
+                                    call.owner.claimant, idx),
+                     failure);
 }
 
 bool write_entries(Connection* connection, const AppendCall& call, int64_t fresh, LogState* log,

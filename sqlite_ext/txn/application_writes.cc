@@ -1,7 +1,6 @@
 #include "sqlite_ext/txn/application_writes.h"
 
 #include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/state/sql_words.h"
 
 namespace fence {
 
@@ -15,21 +14,6 @@ uint32_t total_changes(const Connection& connection) noexcept {
 bool may_have_written(sqlite3* db) noexcept {
   return sqlite3_txn_state(db, nullptr) == SQLITE_TXN_WRITE &&
          (sqlite3_txn_state(db, "main") == SQLITE_TXN_WRITE || !AttachedCopies::none_attached(db));
-}
-
-bool reads_temporary_table(sqlite3* db, const char* sql) noexcept {
-  Arena arena;
-  for (SqlWords words(sql); words.next();) {
-    if ((words.is("FROM") || words.is("JOIN")) && words.next_table()) {
-      const char* name = arena.copy(words.name(&arena));
-      if (name != nullptr &&
-          sqlite3_table_column_metadata(db, "temp", name, nullptr, nullptr, nullptr, nullptr,
-                                        nullptr, nullptr) == SQLITE_OK) {
-        return true;
-      }
-    }
-  }
-  return false;
 }
 
 }  // namespace
@@ -48,12 +32,6 @@ void ApplicationWrites::begin_call(Connection* connection) noexcept {
 void ApplicationWrites::count_virtual() noexcept {
   ++virtual_rows_;
   in_statement_ = false;
-}
-
-void ApplicationWrites::forget_staged(Connection* connection) noexcept {
-  counted_ = counted_ && !any_running(connection->db, [&](sqlite3_stmt*, const char* sql) {
-               return sql != nullptr && reads_temporary_table(connection->db, sql);
-             });
 }
 
 void ApplicationWrites::update(Connection* connection) noexcept {

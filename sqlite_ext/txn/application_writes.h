@@ -3,7 +3,8 @@
 // SQLite only counts all changes of a connection, and does not tell when a transaction begins. So
 // this counts from the last time that Fence knew the answer to be no, and leaves out Fence's own
 // changes. It errs towards yes if the application commits a write and takes the write lock again
-// without a call of Fence in between.
+// without a call of Fence in between. SQLite does not count by table, so the rows of a temporary
+// table can count too.
 #ifndef FENCE_SQLITE_EXT_APPLICATION_WRITES_H
 #define FENCE_SQLITE_EXT_APPLICATION_WRITES_H
 
@@ -22,9 +23,6 @@ class ApplicationWrites {
   void begin_call(Connection* connection) noexcept;
   // A row of INSERT INTO fenced_append, which SQLite counts when the statement has succeeded.
   void count_virtual() noexcept;
-  // Takes the writes so far for those of a temporary table, if a running statement reads one.
-  // SQLite does not count by table.
-  void forget_staged(Connection* connection) noexcept;
 
   // Reads SQLite's count. Call it before a savepoint is opened or rolled back.
   void update(Connection* connection) noexcept;

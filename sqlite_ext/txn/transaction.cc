@@ -2,7 +2,6 @@
 
 #include "core/base/layer.h"
 #include "core/delegation/delegation.h"
-#include "core/oplog/append.h"
 #include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/virtual_table.h"
@@ -29,8 +28,8 @@ template <typename Act>
 void for_each_stack(Transaction* transaction, Act act) noexcept {
   for (AssertedKeys* stack :
        {&transaction->keys, &transaction->claims, &transaction->releases, &transaction->shards,
-        &transaction->locks, &transaction->resent, &transaction->first_entry,
-        &transaction->overrides, &transaction->warned}) {
+        &transaction->locks, &transaction->repeated, &transaction->marked,
+        &transaction->first_entry, &transaction->overrides, &transaction->warned}) {
     act(stack);
   }
 }
@@ -56,21 +55,12 @@ bool check_locks(Connection* connection, Failure* failure) noexcept {
   return false;
 }
 
-// A transaction that has sent an entry again may be a repeat of the one that stored it.
-bool check_resent(Connection* connection, Failure* failure) noexcept {
+bool check_repeat(Connection* connection, Failure* failure) noexcept {
   const Transaction& transaction = connection->transaction;
-  if (transaction.resent.size() == 0 || !connection->writes.any() || !layer(Layer::resend_alone)) {
+  if (transaction.repeated.size() == 0 || !connection->writes.any()) {
     return true;
   }
-  const Claimant& sender = transaction.resender;
-  Refusal refusal = ownership_refusal(&reasons::resent_beside_writes,
-                                      record_of_row(sender.epoch, sender.writer, false), sender);
-  LogName name;
-  refusal.number = transaction.resent.at(0, &name);
-  refusal.ns = name.ns;
-  refusal.key = name.key;
-  refusal.already_stored = true;
-  failure->refuse(refusal);
+  failure->refuse(transaction.repeat.get());
   return false;
 }
 
@@ -105,7 +95,7 @@ struct TransactionTable : VirtualTable {
   static bool may_drop(Connection* connection, sqlite3_vtab* table) noexcept {
     Transaction& transaction = connection->transaction;
     const bool judges = transaction.doomed || transaction.durable || connection->loan.is_open() ||
-                        transaction.locks.size() + transaction.resent.size() > 0;
+                        transaction.locks.size() + transaction.repeated.size() > 0;
     if (!judges || !layer(Layer::tx_destroy)) {
       // SQLite forgets a dropped table without a word about its transaction.
       if (transaction.carrier == table) {
@@ -155,7 +145,7 @@ struct TransactionTable : VirtualTable {
     Failure failure;
     if (connection->transaction.doomed) {
       failure.refuse_doomed(connection->transaction.first.get());
-    } else if (check_locks(connection, &failure) && check_resent(connection, &failure) &&
+    } else if (check_locks(connection, &failure) && check_repeat(connection, &failure) &&
                prepare_commit(connection, &failure)) {
       return SQLITE_OK;
     }
@@ -382,6 +372,17 @@ bool release_key(Connection* connection, const LogName& name, int64_t epoch, End
   return store_record(connection, name, &log, failure) &&
          drop_key_lease(connection, name, failure) &&
          store_handover(connection, name, {epoch, now_ms(), true, {}}, failure);
+}
+
+bool note_repeat(Connection* connection, const Refusal& refusal, Failure* failure) noexcept {
+  Transaction& transaction = connection->transaction;
+  if (transaction.enlisted() && transaction.repeated.size() == 0) {
+    transaction.repeat.keep(refusal);
+    if (!transaction.repeated.push(refusal.ns, refusal.key, 0, transaction.level)) {
+      failure->out_of_memory();
+    }
+  }
+  return !failure->failed();
 }
 
 void roll_back(Connection* connection) noexcept {

@@ -57,9 +57,10 @@ struct Transaction {
   AssertedKeys releases;  // keys that lose the owner of this epoch at COMMIT
   AssertedKeys shards;    // by their space and their number as text
   AssertedKeys locks;     // delegations, each with when it ends (see DelegationEnd)
-  // The first entry that was sent again, with its idx, and who sent it.
-  AssertedKeys resent;
-  Claimant resender;
+  // The key of the first call that has repeated another transaction's, and the refusal for it.
+  AssertedKeys repeated;
+  KeptRefusal repeat;
+  AssertedKeys marked;  // keys on which it has stored the tick or the date of a job's run
   // Under an empty name, the lowest rowid of the entries that it has stored. SQLite numbers a new
   // row above all others, so the entries of earlier transactions are below it.
   AssertedKeys first_entry;
@@ -93,6 +94,10 @@ bool enlist(Connection* connection, Failure* failure) noexcept;
 // and everything is rolled back, whatever savepoints are rolled back before. The exceptions are the
 // savepoint that began it, and a refusal on a key that it has claimed: see doomed_claim.
 void doom(Connection* connection, const Refusal& first) noexcept;
+
+// Call this if another transaction has stored the call's entry or mark. COMMIT then raises the
+// first such refusal if this transaction has written rows.
+bool note_repeat(Connection* connection, const Refusal& refusal, Failure* failure) noexcept;
 
 // Ends the transaction that is open, if there is one, and keeps nothing of it; works
 // also when the application has cancelled what is running.

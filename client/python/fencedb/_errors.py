@@ -44,7 +44,7 @@ class Contended(FenceError):
 
 
 class Conflict(FenceError):
-    """The log already has another entry at this idx."""
+    """The log already has another entry at this idx, or a transaction has repeated `finish`."""
 
 
 class StaleObject(FenceError):

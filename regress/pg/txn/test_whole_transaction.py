@@ -1,5 +1,5 @@
 """The rules about what else a transaction has done, in the forms that only PostgreSQL has.
-lock_outside, release_asserts and resend in conformance/ have the others."""
+lock_outside, release_asserts, resend and finish_repeated in conformance/ have the others."""
 import psycopg
 import pytest
 from app_scene import ON_BOTH_EDITIONS
@@ -12,6 +12,8 @@ ADD = "UPDATE {t} SET cents = cents + 1"
 LOCK = "fence.fence_lock('n', {key})"
 TRY = "fence.try_fence_lock('n', {key})"
 APPEND = "SELECT fence.fenced_append({owner}, 1, 'paid')"
+FINISH = "SELECT fence.fence_finish({owner}, '7/')"
+EACH_REPEAT = pytest.mark.parametrize("call", [APPEND, FINISH], ids=["append", "finish"])
 
 
 class Wallet:
@@ -117,11 +119,13 @@ def test_a_resignation_beside_a_write_is_only_false(wallet):
     assert wallet.cents() == 1
 
 
-def test_one_statement_that_resends_and_writes_is_refused(wallet):
-    both = f"WITH added AS ({ADD}) {APPEND}"
+@EACH_REPEAT
+def test_one_statement_that_resends_and_writes_is_refused(wallet, call):
+    both = f"WITH added AS ({ADD}) {call}"
     assert [wallet.run(both), wallet.run(both), wallet.cents()] == [None, "ZF013", 1]
     assert wallet.run(f"BEGIN; {both}; SET CONSTRAINTS ALL IMMEDIATE", "COMMIT") == "ZF013"
-    assert wallet.run("BEGIN", APPEND, "SET CONSTRAINTS ALL IMMEDIATE", ADD, "COMMIT") == "ZF013"
+    assert wallet.run("BEGIN", call, "SET CONSTRAINTS ALL IMMEDIATE", ADD, "COMMIT") == "ZF013"
+    assert wallet.run("BEGIN", "SET CONSTRAINTS ALL IMMEDIATE", call, ADD, "COMMIT") == "ZF013"
 
 
 def test_a_resend_from_a_temporary_table_passes(wallet):
@@ -131,14 +135,25 @@ def test_a_resend_from_a_temporary_table_passes(wallet):
     assert wallet.run(load, load) is None and len(wallet.scene.log()) == 2
 
 
-def test_a_retry_that_overtakes_a_slow_commit_pays_once(wallet, scene):
-    """The retry has the earlier transaction ID, so the entry looks like one of its savepoints'."""
+@EACH_REPEAT
+@pytest.mark.parametrize("end, error", [("COMMIT", "ZF013"), ("ROLLBACK", None)])
+def test_a_retry_that_overtakes_a_slow_commit_pays_once(wallet, scene, call, end, error):
+    """The retry has the earlier transaction ID, so the row looks like one of its savepoints'."""
     slow = scene.connect()
     assert wallet.run("BEGIN", "SELECT pg_current_xact_id()") is None
-    slow.execute(wallet.fill(f"BEGIN; {APPEND}; {ADD}"))
-    retry = waiting(scene, wallet.db, wallet.run, APPEND, ADD, "COMMIT")
-    slow.execute("COMMIT")
-    assert (retry.get(), wallet.cents()) == ("ZF013", 1)
+    slow.execute(wallet.fill(f"BEGIN; {call}; {ADD}"))
+    retry = waiting(scene, wallet.db, wallet.run, call, ADD, "COMMIT")
+    slow.execute(end)
+    assert (retry.get(), wallet.cents()) == (error, 1)
+
+
+def test_a_snapshot_hides_no_finish_from_a_retry(wallet, scene):
+    """The SQL edition cannot read past its snapshot, so it fails to serialize."""
+    add = "INSERT INTO {t} VALUES (1)"
+    assert wallet.run("BEGIN ISOLATION LEVEL REPEATABLE READ", add) is None
+    scene.connect().execute(wallet.fill(f"BEGIN; {FINISH}; {add}; COMMIT"))
+    assert wallet.run(FINISH, "COMMIT") in ("ZF013", "40001")
+    assert scene.ask(wallet.fill("SELECT sum(cents) FROM {t}")) == 1
 
 
 def test_four_callers_that_lock_store_every_acknowledged_increment(wallet, scene):

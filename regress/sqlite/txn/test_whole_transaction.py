@@ -89,6 +89,9 @@ def test_a_repeated_implicit_transaction_is_refused(db: sqlite3.Connection,
     f"BEGIN; {WRITE}; SAVEPOINT s; {WRITE}; {RESEND}; ROLLBACK TO s; {RESEND}; COMMIT",
     f"BEGIN; {RESEND}; SAVEPOINT s; {WRITE}; RELEASE s; SAVEPOINT t; ROLLBACK TO t; COMMIT",
     f"BEGIN; {STAGE}; INSERT INTO fenced_append SELECT {KEY}, idx, 'x' FROM staged; {WRITE}; END",
+    f"BEGIN; {STAGE}; {WRITE}; INSERT INTO fenced_append SELECT {KEY}, idx, 'x' FROM staged; END",
+    f"""BEGIN; {WRITE}; {STAGE}; SELECT fenced_append({KEY}, idx, 'x') FROM "staged"; COMMIT""",
+    f"BEGIN; {STAGE}; INSERT INTO fenced_append SELECT {KEY}, idx, 'x' FROM temp.staged; COMMIT",
     f"""BEGIN; SAVEPOINT s; SELECT fenced_drop_prefix({KEY}, 1); {entries(2)}; ROLLBACK TO s;
         {RESEND}; {WRITE}; COMMIT""",
     f"ATTACH '' AS a; CREATE TABLE a.t(x); BEGIN; INSERT INTO a.t VALUES (1); {RESEND}; COMMIT"])
@@ -107,8 +110,8 @@ def test_a_resend_beside_a_write_is_refused(db: sqlite3.Connection, script: str)
     f"BEGIN; {RESEND}; SAVEPOINT s; {WRITE}; ROLLBACK TO s; COMMIT",
     f"BEGIN; {RESEND}; UPDATE work SET step = 2; SELECT fence_release({KEY}); COMMIT",
     f"{STAGE}; INSERT INTO fenced_append SELECT {KEY}, idx, 'x' FROM staged",
-    f"BEGIN; {STAGE}; INSERT INTO fenced_append SELECT {KEY}, idx, 'x' FROM temp.staged; COMMIT",
-    f"""BEGIN IMMEDIATE; {STAGE}; SELECT fenced_append({KEY}, idx, 'x') FROM "staged"; COMMIT""",
+    f"""BEGIN IMMEDIATE; {STAGE};
+        SELECT fenced_append_many({KEY}, json_array(idx), fence_blobs('x')) FROM staged; END""",
     f"""BEGIN; {entries(2)}; SELECT fenced_drop_prefix({KEY}, 2); {entries(3)}; {WRITE};
         {entries(3)}; COMMIT""",
     f"""BEGIN; SELECT fenced_append_many({KEY}, '{list(range(2, 66))}',
@@ -117,6 +120,14 @@ def test_a_resend_beside_a_write_is_refused(db: sqlite3.Connection, script: str)
 def test_a_resend_without_other_writes_passes(db: sqlite3.Connection, script: str) -> None:
     db.executescript(script)
     assert not db.in_transaction
+
+
+def test_one_statement_that_finishes_again_and_writes_is_refused(db: sqlite3.Connection) -> None:
+    both = f"INSERT INTO work SELECT fence_finish({KEY}, '7/')"
+    db.executescript(both)
+    with pytest.raises(sqlite3.IntegrityError, match="^ZF013.*already finished this run"):
+        db.executescript(both)
+    assert steps(db) == [1]
 
 
 def test_rows_of_a_failed_insert_hide_no_write(db: sqlite3.Connection) -> None:
