@@ -107,9 +107,11 @@ func (o *Owner) inferred(reason error) string {
 	return ""
 }
 
-// noted ends the ownership if err refuses this very owner, and returns err.
+// noted ends the ownership if err refuses this very owner, and returns err. The refused commit of a
+// repeated transaction says nothing about the key.
 func (o *Owner) noted(err error) error {
-	if refusal, ok := errors.AsType[*Error](err); ok && is(err, ErrRefused, ErrConflict) &&
+	if refusal, ok := errors.AsType[*Error](err); ok &&
+		(is(err, ErrRefused) || is(err, ErrConflict) && refusal.Detail["already_stored"] != true) &&
 		refusal.Detail["namespace"] == o.name.namespace && refusal.Detail["key"] == o.name.key {
 		o.lose(refusal)
 	}

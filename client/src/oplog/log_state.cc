@@ -164,11 +164,14 @@ void LogState::change(const std::function<void()>& what) {
   changed_.notify_all();
 }
 
-// Where several keys share a transaction, a refusal is about one of them.
+// Where several keys share a transaction, a refusal is about one of them. The refused commit of a
+// repeated transaction says nothing about the key.
 bool LogState::ends_handle(const Error& error) const {
   const Detail& detail = error.detail();
+  const bool is_repeat = error.code() == Code::index_conflict && detail.already_stored;
   return error.kind() == ErrorKind::refused && error.code() != Code::delegation_lost &&
-         detail.ns == ns && detail.key == key && detail.asserted_epoch.value_or(epoch) == epoch;
+         !is_repeat && detail.ns == ns && detail.key == key &&
+         detail.asserted_epoch.value_or(epoch) == epoch;
 }
 
 // The way of all statements that are this log's alone, and do no harm twice.
