@@ -3922,7 +3922,7 @@ IF old_version < '{0,9,0}' THEN
 CREATE TYPE fence_internal.request AS (
   me fence_internal.claimant,
   is_lock boolean,       -- whether the caller is fence_lock or try_fence_lock
-  is_try boolean,        -- whether it is try_fence_lock
+  is_try boolean,        -- whether it is try_fence_lock, or try_fence_acquire without a wait
   lease_ms bigint,       -- the lease to store, which is 0 for a lock
   wait_ms bigint,
   began timestamptz,     -- when wait_ms began to count, as the wrapper says
@@ -3938,7 +3938,7 @@ CREATE TYPE fence_internal.standing AS (
 CREATE TYPE fence_internal.turn AS (
   locked boolean,                  -- whether the caller has the key's lock, and no lease runs
   r fence_internal.record,         -- the record, read under that lock
-  ticket integer,                  -- NULL unless the caller has joined the queue
+  ticket integer,                  -- NULL unless the caller has waited, and 0 for a try
   ahead bigint,                    -- as in standing
   rest fence_internal.eviction[],  -- if not locked, the claims that the installer cannot evict
   skipped boolean);                -- whether try_fence_lock has given up
@@ -3994,6 +3994,25 @@ RETURN greatest(wait_ms,
     CASE left_ms WHEN 0 THEN fence_internal.setting_ms('evict_after') + 300 END)
   - fence_internal.ms_since(began);
 
+-- Raises ZF016 for the key whose record is r.
+CREATE OR REPLACE FUNCTION fence_internal.refuse_turn(me fence_internal.claimant,
+  r fence_internal.record,
+  s fence_internal.standing)
+RETURNS void LANGUAGE sql
+RETURN fence_internal.refuse_owner(
+  CASE s.left_ms
+    WHEN 0 THEN ARRAY['ZF016',
+      'contended: another session is claiming %1$s or is first in line for it',
+      'pass a longer wait_ms, or retry later'] WHEN s.missed_ms THEN ARRAY['ZF016',
+      'contended: a failover or restore may have lost a lease on %1$s that runs for another %6$s'
+      ' ms',
+      'pass a longer wait_ms, or retry later; an administrator can lower failover_wait'] ELSE
+      ARRAY['ZF016', 'contended: %1$s is leased to writer %5$s for another %6$s ms',
+      'pass a longer wait_ms, or retry later'] END,
+  ROW(me.ns, me.key, NULL, NULL), r,
+  jsonb_build_object('n', s.left_ms, 'remaining_ms', s.left_ms,
+    'label', CASE WHEN s.left_ms > 0 THEN fence_internal.owners_label(r) END));
+
 -- Returns for how many more milliseconds the caller may wait, or raises ZF016. After wait_ms, a
 -- caller whose turn has come still waits for a claim that could be evicted.
 CREATE OR REPLACE FUNCTION fence_internal.check_patience(asked fence_internal.request,
@@ -4011,19 +4030,7 @@ BEGIN
       RETURN patience_ms;
     END IF;
   END IF;
-  PERFORM fence_internal.refuse_owner(
-    CASE s.left_ms
-      WHEN 0 THEN ARRAY['ZF016',
-        'contended: another session is claiming %1$s or is first in line for it',
-        'pass a longer wait_ms, or retry later'] WHEN s.missed_ms THEN ARRAY['ZF016',
-        'contended: a failover or restore may have lost a lease on %1$s that runs for another %6$s'
-        ' ms',
-        'pass a longer wait_ms, or retry later; an administrator can lower failover_wait']
-        ELSE ARRAY['ZF016', 'contended: %1$s is leased to writer %5$s for another %6$s ms',
-        'pass a longer wait_ms, or retry later'] END,
-    ROW((asked.me).ns, (asked.me).key, NULL, NULL), r,
-    jsonb_build_object('n', s.left_ms, 'remaining_ms', s.left_ms,
-      'label', CASE WHEN s.left_ms > 0 THEN fence_internal.owners_label(r) END));
+  PERFORM fence_internal.refuse_turn(asked.me, r, s);
   RETURN 0;
 END $$;
 
@@ -4224,7 +4231,12 @@ BEGIN
   END IF;
   IF place.ticket IS NULL THEN
     PERFORM fence_internal.check_patience(asked, r, s, fence_internal.has_turn(s));
-    place := fence_internal.join_queue(asked.me, place);
+    -- A try may give up although the key is free, so other tries must not take it for a waiter.
+    IF asked.is_try THEN
+      place.ticket := 0;
+    ELSE
+      place := fence_internal.join_queue(asked.me, place);
+    END IF;
   END IF;
   IF place.earlier IS NOT NULL THEN
     PERFORM fence_internal.show_turn(asked.me, s.ahead);
@@ -4236,7 +4248,7 @@ BEGIN
   END IF;
   RETURN turn;
 END $$;
--- fence_acquire, whose steps fence_lock shares.
+-- fence_acquire and try_fence_acquire, whose steps fence_lock shares.
 
 -- After lock_in_turn. Evicts the key's holders, and removes the places of the campaigns that were
 -- passed. rest is what is left of that eviction.
@@ -4257,8 +4269,21 @@ BEGIN
   END IF;
 END $$;
 
+-- For try_fence_acquire. Raises ZF016 if the key has changed hands between these two records.
+-- Its callers first compare the whole rows, which is cheaper, and for which two NULLs are equal.
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.check_same_hands(asked fence_internal.request,
+  earlier fence_internal.record, later fence_internal.record)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  IF fence_internal.changed_hands(asked.me, earlier, later) THEN
+    PERFORM fence_internal.admit(asked.me, 'own'),
+      fence_internal.refuse_turn(asked.me, later, fence_internal.read_standing(asked, later, 0));
+  END IF;
+END $$;
+
 -- Waits for the key, whose record was r, and takes it. due_ms is as for lock_in_turn, and
--- remaining_ms is only reported. If a try gives up, the result is false.
+-- remaining_ms is only reported. If try_fence_lock gives up, the result is false.
 -- [no search_path]
 CREATE OR REPLACE FUNCTION fence_internal.serve_request(asked fence_internal.request,
   r fence_internal.record,
@@ -4277,13 +4302,15 @@ BEGIN
     PERFORM fence_internal.admit(me, 'own'),
       CASE WHEN NOT fence_internal.reads_latest() THEN fence_internal.check_isolation(me) END;
     asked.began := least(asked.began, asked.arrival);
-    IF asked.is_try THEN
+    IF asked.is_try AND asked.is_lock THEN
       turn := fence_internal.lock_or_skip(asked, r, due_ms IS NULL);
     ELSE
       turn := fence_internal.lock_in_turn(asked, r, due_ms);
     END IF;
     IF NOT turn.locked THEN
       RETURN ROW(CASE WHEN turn.skipped THEN jsonb 'false' END, turn.rest);
+    ELSIF asked.is_try AND NOT asked.is_lock AND r <> turn.r THEN
+      PERFORM fence_internal.check_same_hands(asked, r, turn.r);
     END IF;
     r := turn.r;
     cleared := fence_internal.clear_key(asked, turn);
@@ -4300,6 +4327,31 @@ BEGIN
     'last', taken.last::text, 'remaining_ms', remaining_ms), rest);
 END $$;
 
+-- Raises the errors of an acquire's arguments.
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.check_acquire(me fence_internal.claimant, lease_ms bigint,
+  wait_ms bigint)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM fence_internal.arguments(me.ns, me.key),
+    fence_internal.require(
+      lease_ms = 0 OR lease_ms BETWEEN 100 AND 86400000,
+      ARRAY['ZF010', 'out_of_range: lease_ms must be 0 or an integer from 100 to 86400000',
+        'pass the lease duration in milliseconds, or 0 to let the next caller take over'
+        ' immediately'], me.ns, me.key),
+    fence_internal.require(wait_ms BETWEEN 0 AND 86400000, ARRAY['ZF010',
+      'out_of_range: wait_ms must be an integer from 0 to 86400000',
+      'pass the longest time to wait in milliseconds, or 0 for no wait'], me.ns,
+      me.key);
+END $$;
+
+-- Whether an acquire can skip check_acquire. A key that has a record r has a valid name.
+CREATE OR REPLACE FUNCTION fence_internal.is_usual_acquire(r fence_internal.record, lease_ms bigint,
+  wait_ms bigint)
+RETURNS boolean IMMUTABLE LANGUAGE sql
+RETURN ((lease_ms = 0 OR lease_ms BETWEEN 100 AND 86400000)
+  AND wait_ms BETWEEN 0 AND 86400000 AND r.key IS NOT NULL) IS TRUE;
+
 -- [PUBLIC may execute] It checks what its released function does.
 CREATE OR REPLACE FUNCTION fence_internal.acquire(invoker fence_internal.invoker, namespace text,
   key text,
@@ -4312,20 +4364,8 @@ BEGIN
   IF NOT fence_internal.may_call(invoker, 'fence.fence_acquire(text, text, bigint, bigint)') THEN
     PERFORM fence_internal.refuse_call('fence.fence_acquire(text, text, bigint, bigint)');
   END IF;
-  -- A key that has a record has a valid name.
-  IF (lease_ms BETWEEN 100 AND 86400000
-    AND wait_ms BETWEEN 0 AND 86400000 AND r.key IS NOT NULL) IS NOT TRUE
-  THEN
-    PERFORM fence_internal.arguments(namespace, key),
-      fence_internal.require(
-        lease_ms = 0 OR lease_ms BETWEEN 100 AND 86400000,
-        ARRAY['ZF010', 'out_of_range: lease_ms must be 0 or an integer from 100 to 86400000',
-          'pass the lease duration in milliseconds, or 0 to let the next caller take over'
-          ' immediately'], me.ns, me.key),
-      fence_internal.require(wait_ms BETWEEN 0 AND 86400000, ARRAY['ZF010',
-        'out_of_range: wait_ms must be an integer from 0 to 86400000',
-        'pass the longest time to wait in milliseconds, or 0 for no wait'], me.ns,
-        me.key);
+  IF NOT fence_internal.is_usual_acquire(r, lease_ms, wait_ms) THEN
+    PERFORM fence_internal.check_acquire(me, lease_ms, wait_ms);
   END IF;
   RETURN fence_internal.serve_request(
     ROW(me, false, false, lease_ms, wait_ms, began, clock_timestamp()), r, due_ms, lease_ms);
@@ -4350,18 +4390,64 @@ BEGIN
   RETURN done.result;
 END $$;
 
-CREATE OR REPLACE FUNCTION fence.try_fence_acquire(namespace text, key text,
-  lease_ms bigint DEFAULT 30000, wait_ms bigint DEFAULT 0)
-RETURNS jsonb LANGUAGE plpgsql AS $$
+-- This and the next two functions pass the statement's snapshot on, as those of try_fence_lock do.
+-- [PUBLIC may execute] It checks what its released function does.
+CREATE OR REPLACE FUNCTION fence_internal.try_acquire(invoker fence_internal.invoker,
+  namespace text, key text,
+  lease_ms bigint, wait_ms bigint, began timestamptz, due_ms bigint)
+RETURNS fence_internal.outcome STABLE SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
+  me fence_internal.claimant := ROW(namespace, key, 0::bigint, NULL::bytea);
+  asked fence_internal.request :=
+    ROW(me, false, wait_ms = 0, lease_ms, wait_ms, began, clock_timestamp());
+  r fence_internal.record := fence_internal.read_record(me);
+  seen fence_internal.record;
+BEGIN
+  IF NOT fence_internal.may_call(invoker, 'fence.try_fence_acquire(text, text, bigint, bigint)')
+  THEN
+    PERFORM fence_internal.refuse_call('fence.try_fence_acquire(text, text, bigint, bigint)');
+  END IF;
+  IF NOT fence_internal.is_usual_acquire(r, lease_ms, wait_ms) THEN
+    PERFORM fence_internal.check_acquire(me, lease_ms, wait_ms);
+  END IF;
+  IF asked.is_try THEN
+    SELECT * INTO seen FROM fence_internal.record AS one
+    WHERE (one.namespace, one.key) = (me.ns, me.key);
+    IF seen <> r THEN
+      PERFORM fence_internal.check_same_hands(asked, seen, r);
+    END IF;
+  END IF;
+  RETURN fence_internal.serve_request(asked, r, due_ms, lease_ms);
+END $$;
+
+-- [PUBLIC may execute]
+CREATE OR REPLACE FUNCTION fence_internal.try_acquire_as_caller(namespace text, key text,
+  lease_ms bigint,
+  wait_ms bigint, began timestamptz)
+RETURNS jsonb STABLE LANGUAGE plpgsql AS $$
+DECLARE
+  due_ms bigint;
+  done fence_internal.outcome;
   detail pg_catalog.text;
 BEGIN
-  RETURN fence.fence_acquire(namespace, key, lease_ms, wait_ms)
-    || jsonb_build_object('owned', true);
+  LOOP
+    done :=
+      fence_internal.try_acquire(current_user, namespace, key, lease_ms, wait_ms, began, due_ms);
+    IF done.evictions IS NOT NULL THEN
+      due_ms := (fence_internal.evict_as_caller(done.evictions)).due_ms;
+    END IF;
+    EXIT WHEN done.result IS NOT NULL;
+  END LOOP;
+  RETURN done.result || '{"owned": true}';
 EXCEPTION WHEN SQLSTATE 'ZF016' THEN
   GET STACKED DIAGNOSTICS detail = PG_EXCEPTION_DETAIL;
-  RETURN detail::jsonb || jsonb_build_object('owned', false);
+  RETURN detail::jsonb || '{"owned": false}';
 END $$;
+
+CREATE OR REPLACE FUNCTION fence.try_fence_acquire(namespace text, key text,
+  lease_ms bigint DEFAULT 30000, wait_ms bigint DEFAULT 0)
+RETURNS jsonb LANGUAGE sql
+RETURN fence_internal.try_acquire_as_caller(namespace, key, lease_ms, wait_ms, clock_timestamp());
 -- fence_lock and try_fence_lock, which take a key for one transaction.
 
 -- Only pg_locks shows a holder's deadline, and reading it takes longer the more keys are held. So a
@@ -4565,7 +4651,7 @@ BEGIN
       turn.skipped := true;
     END IF;
     IF NOT turn.locked THEN
-      RAISE SQLSTATE 'ZF016';  -- only a rollback releases the ticket
+      RAISE SQLSTATE 'ZF016';  -- only a rollback releases its locks
     END IF;
   EXCEPTION WHEN SQLSTATE 'ZF016' THEN
   END;
@@ -8047,6 +8133,9 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.escaped(text)',
     'fence_internal.acquire(fence_internal.invoker, text, text, bigint, bigint, timestamptz,'
       ' bigint)',
+    'fence_internal.try_acquire(fence_internal.invoker, text, text, bigint, bigint, timestamptz,'
+      ' bigint)',
+    'fence_internal.try_acquire_as_caller(text, text, bigint, bigint, timestamptz)',
     'fence_internal.run_campaign(fence_internal.invoker, text, text, text, bigint, text, boolean)',
     'fence_internal.depose(fence_internal.invoker, text, text, bigint, timestamptz, bigint)',
     'fence_internal.keys_listed()',
@@ -8178,7 +8267,10 @@ DECLARE
   marked pg_catalog.regprocedure[] := ARRAY[
     'fence_internal.is_restricted()',
     'fence_internal.clear_key(fence_internal.request, fence_internal.turn)',
+    'fence_internal.check_same_hands(fence_internal.request, fence_internal.record,'
+      ' fence_internal.record)',
     'fence_internal.serve_request(fence_internal.request, fence_internal.record, bigint, bigint)',
+    'fence_internal.check_acquire(fence_internal.claimant, bigint, bigint)',
     'fence.fence_acquire(text, text, bigint, bigint)',
     'fence_internal.check_unrestricted()',
     'fence_internal.grantee(text, boolean)',
@@ -8275,8 +8367,8 @@ BEGIN
         OR p.pronamespace = 'fence'::regnamespace
           AND p.proname IN (SELECT t.name FROM fence_internal.traits() AS t))
       AND (p.prosqlbody IS NOT NULL OR p.oid = ANY (marked))
-      -- A pinned try_fence_lock would not be inlined, and so lose its caller's snapshot.
-      AND p.proname <> 'try_fence_lock'
+      -- A pinned try would not be inlined, and so lose its caller's snapshot.
+      AND p.proname NOT IN ('try_fence_acquire', 'try_fence_lock')
       AND pinned <> EXISTS (SELECT FROM unnest(p.proconfig) AS c WHERE c LIKE 'search_path=%'));
   FOREACH one IN ARRAY changed LOOP
     EXECUTE format('ALTER FUNCTION %s %s', one,
@@ -8296,9 +8388,9 @@ EXCEPTION WHEN OTHERS THEN  -- see keep_lock
   RAISE;
 END $$;
 COMMENT ON FUNCTION fence.fence_pin_search_path(boolean) IS
-'Sets a search_path on every function of Fence except try_fence_lock, for linters, or with false'
-' undoes that. Results stay the same, but calls are slower. For the installer.'
-' Raises ZF010 for NULL.';
+'Sets a search_path on every function of Fence except try_fence_acquire and try_fence_lock, for'
+' linters, or with false undoes that. Results stay the same, but calls are slower.'
+' For the installer. Raises ZF010 for NULL.';
 -- fence_doctor, and the checks that differ from the extension's. A finder returns kind, object,
 -- detail and repair.
 
@@ -9982,7 +10074,8 @@ COMMENT ON FUNCTION fence.fence_acquire(text, text, bigint, bigint) IS
   ' for a takeover in a block above READ COMMITTED.';
 COMMENT ON FUNCTION fence.try_fence_acquire(text, text, bigint, bigint) IS
 'Takes a key like fence_acquire and adds "owned": true to the result. Instead of raising ZF016, it'
-  ' returns "owned": false with the members of the error detail.';
+  ' returns "owned": false with the members of the error detail. With a wait_ms of 0, it also does'
+  ' so if the key has changed hands since the calling statement''s snapshot.';
 COMMENT ON FUNCTION fence.fence_lock(text, text, bigint, bigint) IS
 'Takes and asserts a key until the transaction ends, waiting up to wait_ms (0 to 86400000) for it,'
   ' and returns {"epoch", "writer", "last", "remaining_ms"}. A waiter evicts the transaction only'
@@ -10309,7 +10402,8 @@ END IF;
 EXECUTE (
   SELECT string_agg(format('ALTER FUNCTION %s RESET search_path', p.oid::regprocedure), ';')
   FROM pg_proc AS p
-  WHERE (p.pronamespace, p.proname) = ('fence'::regnamespace, 'try_fence_lock'));
+  WHERE p.pronamespace = 'fence'::regnamespace
+    AND p.proname IN ('try_fence_acquire', 'try_fence_lock'));
 
 -- What earlier releases lack, and the definitions do not create. This runs with the new functions.
 IF old_version = '{0,2,0}' THEN

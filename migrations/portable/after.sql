@@ -14,7 +14,8 @@ END IF;
 EXECUTE (
   SELECT string_agg(format('ALTER FUNCTION %s RESET search_path', p.oid::regprocedure), ';')
   FROM pg_proc AS p
-  WHERE (p.pronamespace, p.proname) = ('fence'::regnamespace, 'try_fence_lock'));
+  WHERE p.pronamespace = 'fence'::regnamespace
+    AND p.proname IN ('try_fence_acquire', 'try_fence_lock'));
 
 -- What earlier releases lack, and the definitions do not create. This runs with the new functions.
 IF old_version = '{0,2,0}' THEN

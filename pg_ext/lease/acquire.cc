@@ -42,7 +42,9 @@ class Acquisition {
 
   // True: the key is locked and no lease runs. False: nothing is locked.
   bool wait() {
-    if (IsolationUsesXactSnapshot() && (takeover_.is_free() || left() > 0)) {
+    // A key that has changed hands counts too, or such a transaction would try it for ever.
+    if (IsolationUsesXactSnapshot() &&
+        (takeover_.is_free() || takeover_.remaining_ms() == 0 || left() > 0)) {
       takeover_.check_snapshot();  // now, rather than after the wait
     }
     const bool own = takeover_.blocks_the_line();
@@ -216,6 +218,9 @@ Datum acquire(FunctionCallInfo call, bool tried) {
   const int64_t wait_ms = arguments.judged(3, judge_lease_wait_ms);
   admit_takeover(name);
   Takeover takeover(call, name, lease_ms);
+  if (tried && wait_ms == 0) {
+    takeover.keep_to_snapshot();
+  }
   return take_in_turn(&takeover, name, lease_ms, wait_ms, tried);
 }
 

@@ -125,10 +125,11 @@ proctype Session(byte me) {
   // The statement of a try takes its snapshot, perhaps while a lease runs. Only the comparison under
   // the key's lock is modelled, because the earlier ones merely give up sooner. It evicts only a
   // claimant that a waiter may evict. After a sweep, the real try goes on as the step above.
-  // Code: pg_ext/lease/acquire.cc try_once
+  // try_fence_acquire is such a try if it may not wait, and needs no block.
+  // Code: pg_ext/lease/acquire.cc try_once acquire
   // Code: pg_ext/lease/takeover.cc Takeover::has_changed_hands
   :: d_step {
-    my.step == idle && my.in_block && my.change == 0 && my.asserted == 0 ->
+    my.step == idle && my.change == 0 ->
     my.snapshot = rank_of(visible); my.change = acquire; my.step = claim_queued
   }
 

@@ -10,6 +10,9 @@ from wire import FLUSH, Wire, extended
 BUSY = """DO $$ BEGIN
     WHILE NOT pg_try_advisory_xact_lock(7) LOOP PERFORM pg_sleep(0.01); END LOOP; END $$"""
 BLOCKED = "SELECT pg_advisory_xact_lock(7)"
+# Each try as a condition on a key. Without a lease, an acquire leaves the key as a lock does.
+TRIES = {"lock": "fence.try_fence_lock('n', {})",
+         "acquire": "(fence.try_fence_acquire('n', {}, 0) ->> 'owned')::boolean"}
 
 
 def in_transaction(db):

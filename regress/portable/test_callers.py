@@ -37,8 +37,10 @@ def test_a_view_reads_what_both_roles_may(scene, code_reads, session_reads, in_f
     ("oplog_keys", "read_keys(current_user, 'n', '', NULL, 1)"),
     ("oplog_trimmed(text, text)", "read_trimmed(current_user, 'n', {key})"),
     ("try_fence_lock(text, text, bigint)",
-     "try_for_transaction(current_user, 'n', {key}, 60000, now(), NULL)")],
-    ids=["read", "trimmed", "try"])
+     "try_for_transaction(current_user, 'n', {key}, 60000, now(), NULL)"),
+    ("try_fence_acquire(text, text, bigint, bigint)",
+     "try_acquire(current_user, 'n', {key}, 0, 0, now(), NULL)")],
+    ids=["read", "trimmed", "try", "try_acquire"])
 def test_a_body_needs_execute_on_its_released_function(scene, function, call):
     role, session = scene.writer_role("n")
     body = f"SELECT fence_internal.{call}"
@@ -79,7 +81,7 @@ def test_a_release_in_a_view_evicts_no_claimant(scene):
     "fence_install()", "fence_test_reset()", "fence_config('evict_after', 500)", "fence_adopt()",
     "fence_purge('n', 0)", "fence_declare_restore()", "fence_lineage_accept()",
     "fence_sweep('n', 0, NULL)", "fence_grant_reader('app')", "fence_check({owner})",
-    "try_fence_lock('n', {key})"])
+    "try_fence_lock('n', {key})", "try_fence_acquire('n', {key})"])
 def test_not_even_the_installers_view_does_more_than_read(scene, call):
     scene.claim(1)
     view = "CREATE MATERIALIZED VIEW own AS SELECT fence.{}::text".format

@@ -253,6 +253,35 @@ def test_a_call_in_progress_ends_with_the_new_functions(old):
         paused.close()
 
 
+@from_the_last
+def test_tries_of_an_acquire_go_on_and_a_view_passes_its_snapshot_to_them(old):
+    def blocked(db, sql):
+        call = Background(lambda: db.execute(sql).fetchone()[0])
+        wait_until(lambda: outcome(rival, "SELECT count(*) FROM pg_locks WHERE NOT granted"))
+        return call
+
+    owned = "try_fence_acquire('orders', '{}', 0, {}) -> 'owned'".format
+    old.execute(INSTALLER, f"""SELECT fence_config('evict_after', 3600000);
+        CREATE VIEW due AS SELECT {owned("due", 0)} WHERE pg_advisory_xact_lock(7) IS NOT NULL;
+        CREATE FUNCTION poll() RETURNS jsonb LANGUAGE plpgsql
+          AS $$BEGIN RETURN {owned("polled", 0)}; END$$;
+        GRANT SELECT ON due TO {APP}""")
+    with old.connect(APP) as worker, old.connect(APP) as poller, old.connect(APP) as waiter, \
+            old.connect(APP) as rival:
+        worker.execute("PREPARE due AS TABLE due; EXECUTE due")
+        poller.execute("BEGIN; SELECT poll()")
+        waiting = blocked(waiter, f"SELECT {owned('polled', 3600000)}")
+        assert install(old) == ""
+        assert outcome(poller, "SELECT poll()") is True
+        poller.execute("COMMIT")
+        assert waiting.get() is True
+
+        rival.execute("SELECT pg_advisory_lock(7)")
+        outdated = blocked(worker, "EXECUTE due")
+        rival.execute(f"{acquire('due')}; SELECT pg_advisory_unlock(7)")
+        assert (outdated.get(), outcome(worker, "EXECUTE due")) == (False, True)
+
+
 def test_no_stored_definition_lists_a_catalogs_columns_or_needs_pg_stat_activity(old):
     """Either would stop an upgrade to another major version, the second at Azure."""
     found = """SELECT name FROM (

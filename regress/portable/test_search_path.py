@@ -12,8 +12,8 @@ UNPIN = "SELECT fence.fence_pin_search_path(false)"
 UNPINNED = """SELECT oid::regprocedure FROM pg_proc
     WHERE pronamespace IN ('fence'::regnamespace, 'fence_internal'::regnamespace)
       AND NOT EXISTS (SELECT FROM unnest(proconfig) AS c WHERE starts_with(c, 'search_path='))"""
-# The planner must be able to inline this function and its overloads.
-REPORTED = f"{UNPINNED} AND proname <> 'try_fence_lock'"
+# The planner must be able to inline these functions and their overloads.
+REPORTED = f"{UNPINNED} AND proname NOT IN ('try_fence_acquire', 'try_fence_lock')"
 # As a user of an earlier release could do it.
 PIN_BY_HAND = f"""DO $$BEGIN EXECUTE (
     SELECT string_agg(format('ALTER FUNCTION %s SET search_path = pg_catalog, pg_temp', oid), ';')
@@ -76,6 +76,6 @@ def test_an_upgrade_keeps_them_pinned_and_pins_the_new_ones(sql_server, version)
         old.execute(INSTALLER, f"{PIN_BY_HAND}; CREATE TABLE t AS SELECT 1 AS n;"
                                " CREATE INDEX ON t(fence_key(n))")
         assert old.psql(INSTALLER, sql_server.script) == ""
-        assert old.rows(SUPERUSER, REPORTED) == [] and len(old.rows(SUPERUSER, UNPINNED)) == 3
+        assert old.rows(SUPERUSER, REPORTED) == [] and len(old.rows(SUPERUSER, UNPINNED)) == 6
         old.execute(INSTALLER, f"DROP TABLE t; {UNPIN}")
         assert fence_objects(old) == fence_objects(new)

@@ -10,6 +10,8 @@ OWNED = "AND r.deleted_at IS NULL AND r.site = fence_internal.site();"
 
 # layer: {what the script has: what the mutant has instead}
 LAYERS = {
+    "acquire_rechecks": {"AND r <> turn.r THEN": "AND false THEN"},
+    "acquire_snapshot": {"IF seen <> r THEN": "IF false THEN"},
     "acquirer_turn": {"= 0 AND (fence_internal.is_free(":
                       "= 0 AND (true OR fence_internal.is_free("},
     "announces_deadlock": {"PERFORM fence_internal.announce_deadlock(me);": "NULL;"},
@@ -98,6 +100,7 @@ LAYERS = {
     "sweep_unused": {"WHEN fence_internal.has_holders(r.holder) THEN NULL": ""},
     "try_finds_holder": {"AND bool_or(l.id <> wanted);": ";"},
     "try_rechecks": {"AND fence_internal.changed_hands(me, r, turn.r) THEN": "AND false THEN"},
+    "try_shows_no_ticket": {"IF asked.is_try THEN place.ticket": "IF false THEN place.ticket"},
     "try_spares": {"IF holder.deadline < fence_internal.deadline_lock(0) THEN": "IF FOUND THEN"},
 }
 

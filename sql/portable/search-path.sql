@@ -21,8 +21,8 @@ BEGIN
         OR p.pronamespace = 'fence'::regnamespace
           AND p.proname IN (SELECT t.name FROM fence_internal.traits() AS t))
       AND (p.prosqlbody IS NOT NULL OR p.oid = ANY (marked))
-      -- A pinned try_fence_lock would not be inlined, and so lose its caller's snapshot.
-      AND p.proname <> 'try_fence_lock'
+      -- A pinned try would not be inlined, and so lose its caller's snapshot.
+      AND p.proname NOT IN ('try_fence_acquire', 'try_fence_lock')
       AND pinned <> EXISTS (SELECT FROM unnest(p.proconfig) AS c WHERE c LIKE 'search_path=%'));
   FOREACH one IN ARRAY changed LOOP
     EXECUTE format('ALTER FUNCTION %s %s', one,
@@ -42,6 +42,6 @@ EXCEPTION WHEN OTHERS THEN  -- see keep_lock
   RAISE;
 END $$;
 COMMENT ON FUNCTION fence.fence_pin_search_path(boolean) IS
-'Sets a search_path on every function of Fence except try_fence_lock, for linters, or with false'
-' undoes that. Results stay the same, but calls are slower. For the installer.'
-' Raises ZF010 for NULL.';
+'Sets a search_path on every function of Fence except try_fence_acquire and try_fence_lock, for'
+' linters, or with false undoes that. Results stay the same, but calls are slower.'
+' For the installer. Raises ZF010 for NULL.';

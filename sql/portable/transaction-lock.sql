@@ -187,7 +187,7 @@ BEGIN
       turn.skipped := true;
     END IF;
     IF NOT turn.locked THEN
-      RAISE SQLSTATE 'ZF016';  -- only a rollback releases the ticket
+      RAISE SQLSTATE 'ZF016';  -- only a rollback releases its locks
     END IF;
   EXCEPTION WHEN SQLSTATE 'ZF016' THEN
   END;

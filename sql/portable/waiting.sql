@@ -4,7 +4,7 @@
 CREATE TYPE fence_internal.request AS (
   me fence_internal.claimant,
   is_lock boolean,       -- whether the caller is fence_lock or try_fence_lock
-  is_try boolean,        -- whether it is try_fence_lock
+  is_try boolean,        -- whether it is try_fence_lock, or try_fence_acquire without a wait
   lease_ms bigint,       -- the lease to store, which is 0 for a lock
   wait_ms bigint,
   began timestamptz,     -- when wait_ms began to count, as the wrapper says
@@ -20,7 +20,7 @@ CREATE TYPE fence_internal.standing AS (
 CREATE TYPE fence_internal.turn AS (
   locked boolean,                  -- whether the caller has the key's lock, and no lease runs
   r fence_internal.record,         -- the record, read under that lock
-  ticket integer,                  -- NULL unless the caller has joined the queue
+  ticket integer,                  -- NULL unless the caller has waited, and 0 for a try
   ahead bigint,                    -- as in standing
   rest fence_internal.eviction[],  -- if not locked, the claims that the installer cannot evict
   skipped boolean);                -- whether try_fence_lock has given up
@@ -72,6 +72,17 @@ RETURN greatest(wait_ms,
     CASE left_ms WHEN 0 THEN fence_internal.setting_ms('evict_after') + 300 END)
   - fence_internal.ms_since(began);
 
+-- Raises ZF016 for the key whose record is r.
+CREATE FUNCTION fence_internal.refuse_turn(me fence_internal.claimant, r fence_internal.record,
+  s fence_internal.standing)
+RETURNS void LANGUAGE sql
+RETURN fence_internal.refuse_owner(
+  CASE s.left_ms
+    WHEN 0 THEN @being_claimed WHEN s.missed_ms THEN @lease_missed ELSE @lease_running END,
+  ROW(me.ns, me.key, NULL, NULL), r,
+  jsonb_build_object('n', s.left_ms, 'remaining_ms', s.left_ms,
+    'label', CASE WHEN s.left_ms > 0 THEN fence_internal.owners_label(r) END));
+
 -- Returns for how many more milliseconds the caller may wait, or raises ZF016. After wait_ms, a
 -- caller whose turn has come still waits for a claim that could be evicted.
 CREATE FUNCTION fence_internal.check_patience(asked fence_internal.request, r fence_internal.record,
@@ -88,12 +99,7 @@ BEGIN
       RETURN patience_ms;
     END IF;
   END IF;
-  PERFORM fence_internal.refuse_owner(
-    CASE s.left_ms
-      WHEN 0 THEN @being_claimed WHEN s.missed_ms THEN @lease_missed ELSE @lease_running END,
-    ROW((asked.me).ns, (asked.me).key, NULL, NULL), r,
-    jsonb_build_object('n', s.left_ms, 'remaining_ms', s.left_ms,
-      'label', CASE WHEN s.left_ms > 0 THEN fence_internal.owners_label(r) END));
+  PERFORM fence_internal.refuse_turn(asked.me, r, s);
   RETURN 0;
 END $$;
 
@@ -289,7 +295,12 @@ BEGIN
   END IF;
   IF place.ticket IS NULL THEN
     PERFORM fence_internal.check_patience(asked, r, s, fence_internal.has_turn(s));
-    place := fence_internal.join_queue(asked.me, place);
+    -- A try may give up although the key is free, so other tries must not take it for a waiter.
+    IF asked.is_try THEN
+      place.ticket := 0;
+    ELSE
+      place := fence_internal.join_queue(asked.me, place);
+    END IF;
   END IF;
   IF place.earlier IS NOT NULL THEN
     PERFORM fence_internal.show_turn(asked.me, s.ahead);

@@ -142,7 +142,7 @@ def test_a_revoke_closes_the_body_too(fence, revoked, change):
 
     assert effects() >= {"read_log", "read_keys", "update_list", "acquire", "run_campaign", "once",
                          "depose", "evict_others", "is_superseded", "renew", "renew_many",
-                         "lock_for_transaction"}
+                         "lock_for_transaction", "try_acquire"}
     fence.run(fence.installer, f"REVOKE {revoked} FROM tenant")
     assert effects() == set()
 

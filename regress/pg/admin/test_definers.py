@@ -109,6 +109,7 @@ KEY_CALLS = [
     f"fence_release({OWNER})", f"oplog_metadata_upsert_many('n', '[]', '{A}')",
     "fence_acquire('n', 'a')", f"fence_campaign('n', 'c', '{B}')", f"fence_resign('n', 'c', '{B}')",
     "fence_lock('n', 'l'); SELECT fence.try_fence_lock('n', 't')", "fence_sweep('n', 0, NULL)",
+    "try_fence_acquire('n', 'tried')",
     "fence_depose('n', 'a')", "fence_purge('n', 0)", f"fence_fingerprint('{A}')",
     "fence_key('a', 'b')", "fence_capabilities()", "fence_config('evict_after')", "fence_adopt()",
     "fence_lineage_accept()", "fence_declare_restore()"]

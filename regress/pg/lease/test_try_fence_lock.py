@@ -6,8 +6,8 @@ import threading
 import pytest
 from app_scene import ALSO_WITHOUT_GRANT, ON_BOTH_EDITIONS
 from pg.handovers import HOUR, evicts, session, wait_until_idle_for
-from pg.transaction_locks import (begin, lock, stalled_holder, try_lock, waiting, waiting_lock,
-                                  working_holder)
+from pg.transaction_locks import (TRIES, begin, lock, stalled_holder, try_lock, waiting,
+                                  waiting_lock, working_holder)
 from pgserver import USER
 from protected import assert_sql
 from scene import Background, owner, repeat_until, wait_until
@@ -89,16 +89,38 @@ def test_a_try_that_has_waited_in_vain_keeps_no_lock(scene):
     assert claim.get() and try_lock(scene, db)
 
 
+def lasting_try(scene, call=TRIES["lock"]):
+    """Starts a try on the SQL edition, and returns once its first attempt at the lock is over."""
+    (db := scene.connect()).execute("BEGIN")
+    pid = db.info.backend_pid
+    tried = Background(lambda: scene.ask("SELECT " + call.format("%s"), scene.key, by=db))
+    wait_until(lambda: tried.done() or scene.ask(
+        "SELECT count(*) FROM fence_internal.hold WHERE pid = %s"
+        " AND id = fence_internal.turn_lock('n', %s)", pid, scene.key, by=scene.installer))
+    return tried
+
+
+@pytest.mark.sql_edition
+@pytest.mark.parametrize("edition", ["sql"], indirect=True)
+@pytest.mark.parametrize("first", TRIES)
+def test_a_try_that_will_give_up_is_no_waiter(scene, first):
+    """The rival keeps the key's lock beyond its claim, so that the first try is slow to see it."""
+    rival = scene.observer
+    scene.ask("SELECT pg_advisory_lock(fence_internal.key_lock('n', %s))", scene.key, by=rival)
+    outdated = lasting_try(scene, TRIES[first])
+    rival.execute(scene.claim_sql(1))
+    later = lasting_try(scene)
+    rival.execute("SELECT pg_advisory_unlock_all()")
+    assert (outdated.get(), later.get()) == (False, True)
+
+
 @pytest.mark.sql_edition
 @pytest.mark.parametrize("edition", ["sql"], indirect=True)
 def test_a_sweep_does_not_refuse_a_free_key(scene):
     lock(scene, scene.observer)
-    sweeper, db = scene.installer, session(scene, evict_after=HOUR)
-    sweeper.execute("BEGIN")
+    (sweeper := scene.installer).execute("BEGIN")
     assert scene.ask("SELECT fence.fence_sweep('n', 0, NULL)", by=sweeper)["removed"]
-    call = waiting(scene, db, try_lock, scene, db)
-    wait_until(lambda: call.done() or scene.ask(
-        "SELECT count(*) FROM pg_locks WHERE pid = %s AND objsubid = 2", db.info.backend_pid))
+    call = lasting_try(scene)
     sweeper.execute("ROLLBACK")
     assert call.get() is True
 
@@ -162,6 +184,15 @@ def test_an_error_does_not_depend_on_whether_the_key_is_free(scene, before):
     assert code() == expected
     scene.ask("SELECT fence.fence_renew('n', %s, 1, %s, %s)", scene.key, owner(1), HOUR)
     assert code() == expected
+
+
+@ON_BOTH_EDITIONS
+def test_a_query_acquires_only_the_rows_that_pass_its_other_conditions(scene):
+    assert scene.ask("SELECT count(*) FROM generate_series(1, 20) AS id"
+                     " WHERE fence.try_fence_acquire('n', %s || id) -> 'owned' = 'true'"
+                     " AND ((id + 1) * 3 %% 4 + 1) * 2 - 1 = 1", f"{scene.key}/") == 5
+    assert scene.ask("SELECT count(*) FROM fence.fence_leases WHERE starts_with(key, %s)",
+                     f"{scene.key}/") == 5
 
 
 @ON_BOTH_EDITIONS

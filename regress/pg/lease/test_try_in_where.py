@@ -1,9 +1,12 @@
 """A try whose statement has a snapshot from before the previous holder's commit."""
+import itertools
+import uuid
+
 import pytest
 from app_scene import ON_BOTH_EDITIONS
 from pg.handovers import HOUR
-from pg.transaction_locks import begin, waiting
-from scene import NUMBERS, Background
+from pg.transaction_locks import TRIES, begin, waiting
+from scene import NUMBERS, Background, wait_until
 
 pytestmark = pytest.mark.every_build
 
@@ -19,16 +22,22 @@ def number_as_key(scene):
     return scene.key
 
 
-def paused_try(scene, during, argument="k::text"):
-    """What a try returns if that function runs during its statement, and then the next try."""
-    db = begin(scene)
-    call = f"fence.try_fence_lock('n', {argument})"
-    query = f"SELECT {{}} FROM unnest(ARRAY[{scene.key}]) AS k".format
+@pytest.fixture(name="attempt", params=TRIES)
+def each_try(request):
+    return TRIES[request.param].format
+
+
+def paused_try(scene, call, during, level="READ COMMITTED"):
+    """What a call for the key k returns if that function runs during its statement, and what it
+    returns in the next statement."""
+    (db := begin(scene)).execute(f"SET TRANSACTION ISOLATION LEVEL {level}")
+    kind = "integer" if scene.key.isdigit() else "uuid"
+    query = f"SELECT {{}} FROM unnest(ARRAY['{scene.key}'::{kind}]) AS k".format
     scene.observer.execute("SELECT pg_advisory_lock(7)")
     first = waiting(scene, db, lambda: scene.ask(query(PAUSED.format(call)), by=db))
     during()
     scene.observer.execute("SELECT pg_advisory_unlock(7)")
-    results = [first.get(), scene.ask(query(call), by=db)]
+    results = [first.get(), first.error or scene.ask(query(call), by=db)]
     db.execute("COMMIT")
     return results
 
@@ -38,24 +47,26 @@ def lock_once(scene):
 
 
 @ON_BOTH_EDITIONS
-@pytest.mark.parametrize("argument", ["k::text", "k", "fence.fence_key(k::text)"])
-def test_it_is_false_if_a_holder_has_come_and_gone(scene, key, argument):
-    for _ in "a new key", "a known key":
-        assert paused_try(scene, lambda: lock_once(scene), argument) == [False, True]
-    assert paused_try(scene, lambda: None, argument) == [True, True]
+def test_it_is_false_if_a_holder_has_come_and_gone(scene, key, attempt):
+    """The key is new only in the first round."""
+    for call in map(attempt, ["k::text", "k::text", "k", "fence.fence_key(k::text)"]):
+        assert paused_try(scene, call, lambda: lock_once(scene)) == [False, True]
+        assert paused_try(scene, call, lambda: None) == [True, True]
+    scene.key = str(uuid.uuid4())
+    assert paused_try(scene, attempt("k"), lambda: lock_once(scene)) == [False, True]
 
 
 @ON_BOTH_EDITIONS
 @pytest.mark.parametrize("end, results", [("COMMIT", [False, True]), ("ROLLBACK", [True, True])])
-def test_and_if_a_holder_from_before_the_statement_has_committed(scene, key, end, results):
+def test_and_if_a_holder_from_before_the_statement_has_committed(scene, key, attempt, end, results):
     (holder := begin(scene)).execute(f"SAVEPOINT s; {LOCKED.format(key)}; RELEASE s")
-    assert paused_try(scene, lambda: holder.execute(end)) == results
+    assert paused_try(scene, attempt("k"), lambda: holder.execute(end)) == results
 
 
 @ON_BOTH_EDITIONS
-def test_and_if_an_owner_has_released_the_key(scene, key):
+def test_and_if_an_owner_has_released_the_key(scene, key, attempt):
     owner = scene.ask(ACQUIRED.format(key))
-    assert paused_try(scene, lambda: scene.ask(
+    assert paused_try(scene, attempt("k"), lambda: scene.ask(
         "SELECT fence.fence_release('n', %s, %s::bigint, %s)", key, owner["epoch"], owner["writer"])
     ) == [False, True]
 
@@ -65,20 +76,21 @@ def test_and_if_an_owner_has_released_the_key(scene, key):
 def test_also_with_pinned_search_paths(scene, key):
     scene.installer.execute("SELECT fence.fence_pin_search_path()")
     try:
-        for argument in "k::text", "k":
-            assert paused_try(scene, lambda: lock_once(scene), argument) == [False, True]
+        for call, argument in itertools.product(TRIES.values(), ["k::text", "k"]):
+            assert paused_try(scene, call.format(argument),
+                              lambda: lock_once(scene)) == [False, True]
     finally:
         scene.installer.execute("SELECT fence.fence_pin_search_path(false)")
 
 
 @ON_BOTH_EDITIONS
-def test_a_sweep_does_not_count(scene, key):
+def test_a_sweep_does_not_count(scene, key, attempt):
     def sweep():
         admin = getattr(scene, "installer", scene.observer)
         assert scene.ask("SELECT fence.fence_sweep('n', 0, NULL)", by=admin)["removed"]
 
     lock_once(scene)
-    assert paused_try(scene, sweep) == [True, True]
+    assert paused_try(scene, attempt("k"), sweep) == [True, True]
 
 
 @ON_BOTH_EDITIONS
@@ -91,24 +103,75 @@ def test_nor_does_the_statements_own_claim(scene, key):
 
 
 @ON_BOTH_EDITIONS
-def test_a_loop_that_polls_in_one_block_wins(scene, key):
+def test_an_acquire_answers_with_the_latest_owner(scene, key):
+    def take_over():
+        rival.update(scene.ask(ACQUIRED.format(key), by=scene.connect("rival")))
+
+    rival = {}
+    lock_once(scene)
+    for answer in paused_try(scene, "fence.try_fence_acquire('n', k)", take_over):
+        assert answer.pop("remaining_ms") > HOUR / 2
+        assert answer.items() >= {"owned": False, "code": "ZF016", "stored_epoch": rival["epoch"],
+                                  "label": "rival"}.items()
+
+
+@ON_BOTH_EDITIONS
+def test_an_acquire_goes_by_the_latest_lease(scene, key):
+    """The owner stays the same, so the snapshot's record says nothing against either result."""
+    def outlast():
+        renew(100)
+        wait_until(lambda: not scene.ask(
+            "SELECT count(*) FROM fence.fence_leases WHERE key = %s", key))
+
+    def renew(lease_ms):
+        scene.ask("SELECT fence.fence_renew('n', %s, %s::bigint, %s, %s)", key, owner["epoch"],
+                  owner["writer"], lease_ms)
+
+    for during, owned in (outlast, True), (lambda: renew(HOUR), False):
+        owner = scene.ask("SELECT fence.fence_acquire('n', %s, 100)", key)
+        assert paused_try(scene, TRIES["acquire"].format("k"), during) == [owned] * 2
+
+
+@ON_BOTH_EDITIONS
+def test_an_acquire_that_may_wait_follows_any_holder(scene, key):
+    call = "fence.try_fence_acquire('n', k, 0, 60000) -> 'owned'"
+    assert paused_try(scene, call, lambda: lock_once(scene)) == [True, True]
+    (holder := begin(scene)).execute(LOCKED.format(key))
+    db = scene.connect()
+    waiter = waiting(scene, db, lambda: scene.ask(f"SELECT {call} FROM abs({key}) AS k", by=db))
+    holder.execute("COMMIT")
+    assert waiter.get() is True
+
+
+@ON_BOTH_EDITIONS
+def test_an_acquire_that_can_never_win_in_its_transaction_raises_an_error(scene, key):
+    lock_once(scene)
+    assert paused_try(scene, TRIES["acquire"].format("k"), lambda: lock_once(scene),
+                      "REPEATABLE READ")[0] == "ZF012"
+
+
+@ON_BOTH_EDITIONS
+def test_a_loop_that_polls_in_one_block_wins(scene, key, attempt):
     (holder := begin(scene)).execute(LOCKED.format(key))
     db = scene.connect()
     poll = waiting(scene, db, db.execute, f"""DO $$ BEGIN
-        WHILE NOT fence.try_fence_lock('n', '{key}') LOOP PERFORM pg_sleep(0.01); END LOOP;
+        WHILE NOT {attempt(key)} LOOP PERFORM pg_sleep(0.01); END LOOP;
         END $$""")
     holder.execute("COMMIT")
     assert poll.get() and not poll.error
 
 
 @ON_BOTH_EDITIONS
-def test_four_workers_pay_each_row_once(scene, key):
+@pytest.mark.parametrize("query", [
+    "SELECT id FROM {} WHERE paid = 0 AND fence.try_fence_lock('n', id) LIMIT 1",
+    "SELECT id FROM {}, fence.try_fence_acquire('n', id, 0) AS a"
+    " WHERE paid = 0 AND (a ->> 'owned')::boolean LIMIT 1"], ids=TRIES)
+def test_four_workers_pay_each_row_once(scene, key, query):
     def work():
         db = scene.connect()
         while scene.ask(f"SELECT count(*) FROM due_{key} WHERE paid = 0", by=db):
             with db.transaction():
-                for row in db.execute(f"SELECT id FROM due_{key} WHERE paid = 0"
-                                      " AND fence.try_fence_lock('n', id) LIMIT 1").fetchall():
+                for row in db.execute(query.format(f"due_{key}")).fetchall():
                     db.execute(f"UPDATE due_{key} SET paid = paid + 1 WHERE id = %s", row)
 
     scene.observer.execute(f"CREATE TABLE due_{key} AS SELECT '{key}/' || i AS id, 0 AS paid"

@@ -10,9 +10,12 @@ CALLS = {
     "acquire": "fence_acquire({ns}, 'k', 2000000)",
     # Without another volatile function, a lock in autocommit would be refused.
     "lock": "fence_lock({ns}, 'k', 9000000, 0), random()",
-    # It answers with the owner in its statement's snapshot, which must be the one that it follows.
+    # A try answers with the owner in its statement's snapshot, which must be the one it follows.
     "try_lock": "CASE WHEN try_fence_lock({ns}, 'k', 10000000) THEN concat('after ', ("
                 "SELECT epoch FROM oplog_metadata WHERE namespace = {ns})) ELSE 'f' END, random()",
+    "try_acquire": "CASE WHEN try_fence_acquire({ns}, 'k', 11000000) -> 'owned' = 'true'"
+                   " THEN concat('after ', (SELECT epoch FROM oplog_metadata"
+                   " WHERE namespace = {ns})) ELSE 'f' END",
     "campaign": "fence_campaign({ns}, 'k', {new}, 3000000)",
     "once": "fence_once({ns}, 'k', {new}, 7, NULL, 4000000)",
     "claim": "oplog_metadata_upsert({ns}, 'k', 2, {new})",

@@ -6,6 +6,7 @@ TRY_AGAIN = "try again"
 LOST = ("ZF001", "ZF003")
 RELEASES = ("release", "write_release", "resign")
 END_OWNERSHIP = ("depose", "depose_epoch", "delete", *RELEASES)
+TRIES = ("try_lock", "try_acquire")
 # A try waits for these calls, because they take no key.
 TAKE_NO_KEY = ("sweep", "purge", "renew", "renew_many", "append", "finish")
 
@@ -23,7 +24,7 @@ def comparable(call: str, answer: str) -> str:
             return TRY_AGAIN
         return json.dumps({name: value[name] for name in value
                            if name not in ("writer", "remaining_ms")})
-    did_nothing = (call, answer) in (("purge", "0"), ("try_lock", "f"))
+    did_nothing = (call, answer) == ("purge", "0") or call in TRIES and answer == "f"
     return TRY_AGAIN if "ZF016" in answer or did_nothing else answer
 
 
@@ -42,7 +43,7 @@ class Pair(NamedTuple):
     def may_give_up(self, me: str, got: Outcome) -> bool:
         """The caller of a try skips its work, so the other call must have had the key."""
         other = "B" if me == "A" else "A"
-        return self.calls[me] != "try_lock" or (
+        return self.calls[me] not in TRIES or (
             self.calls[other] not in TAKE_NO_KEY and got.answers[other] != TRY_AGAIN)
 
     def harmless(self, got: Outcome, me: str, other: str, began_late: bool) -> str:
@@ -59,14 +60,14 @@ class Pair(NamedTuple):
             if too_late and answer in LOST and asserts:
                 return "a release is refused"
             # Only after these calls does the outcome show that the release came second.
-            shows_order = self.calls[other] in (*END_OWNERSHIP, "try_lock")
+            shows_order = self.calls[other] in (*END_OWNERSHIP, *TRIES)
             if too_late and answer == "t" and not asserts and shows_order:
                 return "a release returns true, but the other call ended the ownership"
             if lost and (self.target, call, self.calls[other], answer) == (
                     "sql", "delete", "delete", "ZF003"):
                 return "the second delete is refused"
         in_turn = self.serial[other + me]
-        if (call == "try_lock" and self.calls[other] in ("sweep", "purge") and answer != TRY_AGAIN
+        if (call in TRIES and self.calls[other] in ("sweep", "purge") and answer != TRY_AGAIN
                 and Outcome({**got.answers, me: after}, got.state) == in_turn):
             return "a try has seen a key that was then removed"
         ownerless = {name: one for name, one in alone.state.items()

@@ -78,6 +78,7 @@ def test_every_pair(start, target, state):
     ("extension", "job_rechecks", "expired", "once", "finish"),
     ("extension", "sweep_rechecks", "expired", "sweep", "renew"),
     ("extension", "try_snapshot", "released", "try_lock", "lock"),
+    ("extension", "try_snapshot", "released", "try_acquire", "lock"),
     ("block", "commit_check", "claimed", "append", "claim"),
     ("sql", "awaits_renewer", "expired", "renew_many", "acquire"),
     ("sql", "renewal_locks", "expired", "acquire", "renew_many"),
@@ -85,6 +86,8 @@ def test_every_pair(start, target, state):
     ("sql", "sweep_rechecks", "expired", "sweep", "renew"),
     ("sql", "idle_rechecks", "released", "acquire", "campaign"),
     ("sql", "try_rechecks", "released", "try_lock", "lock"),
+    ("sql", "acquire_rechecks", "released", "try_acquire", "lock"),
+    ("sql", "acquire_snapshot", "released", "try_acquire", "lock"),
     ("sql", "commit_lock", "claimed", "append", "claim")])
 def test_it_finds_a_race_without_a_layer(start, target, layer, state, a, b):
     build = variant.sql_build(layer) if target == "sql" else variant.without(layer, "pg")

@@ -5,17 +5,17 @@ RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_acquire';
 COMMENT ON FUNCTION fence.fence_acquire(text, text, bigint, bigint) IS
 'Takes a key for lease_ms (0, or 100 to 86400000), waiting up to wait_ms (0 to 86400000) for another owner''s lease to end, and returns {"epoch", "writer", "last", "remaining_ms"}. Inside a transaction block it also asserts the key and locks it, so commit promptly. Raises ZF016 if the key is still leased, and ZF012 if the namespace is unfenced or bound to a shard space, or for a takeover in a block above READ COMMITTED.';
 
+-- At a C function's default cost, the planner could call a try before a cheaper condition, and take the keys of rows that the query rejects.
 CREATE FUNCTION fence.try_fence_acquire(namespace text, key text, lease_ms bigint DEFAULT 30000, wait_ms bigint DEFAULT 0)
-RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_try_acquire';
+RETURNS jsonb COST 100 LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_try_acquire';
 COMMENT ON FUNCTION fence.try_fence_acquire(text, text, bigint, bigint) IS
-'Takes a key like fence_acquire and adds "owned": true to the result. Instead of raising ZF016, it returns "owned": false with the members of the error detail.';
+'Takes a key like fence_acquire and adds "owned": true to the result. Instead of raising ZF016, it returns "owned": false with the members of the error detail. With a wait_ms of 0, it also does so if the key has changed hands since the calling statement''s snapshot.';
 
 CREATE FUNCTION fence.fence_lock(namespace text, key text, lease_ms bigint DEFAULT @default_key_lease_ms, wait_ms bigint DEFAULT @default_lock_wait_ms)
 RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_lock';
 COMMENT ON FUNCTION fence.fence_lock(text, text, bigint, bigint) IS
 'Takes and asserts a key until the transaction ends, waiting up to wait_ms (0 to 86400000) for it, and returns {"epoch", "writer", "last", "remaining_ms"}. A waiter evicts the transaction only after lease_ms (100 to 86400000), and only if it is idle. Raises ZF016 if the key is still taken, and ZF012 where fence_acquire does, in a lone SELECT outside a transaction block, above READ COMMITTED, or if the transaction has asserted the key without taking it.';
 
--- At a C function's default cost, the planner could call it before a cheaper condition, and lock the keys of rows that the query rejects.
 CREATE FUNCTION fence.try_fence_lock(namespace text, key text, lease_ms bigint DEFAULT @default_key_lease_ms)
 RETURNS boolean COST 100 LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_try_lock';
 COMMENT ON FUNCTION fence.try_fence_lock(text, text, bigint) IS
