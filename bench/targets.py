@@ -38,7 +38,7 @@ TARGETS = [
     ("SQLite: fenced_append from Python, CPU vs an INSERT", "sqlite.python.append.cpu_ratio", "<= 1.5"),
     ("… a batch of 1,000, time vs INSERTs", "sqlite.normal.b1000_ratio", "<= 2.1"),
     ("SQL edition: any call's instructions vs the last release", "released.instructions_ratio", "<= 1.1"),
-    ("… the extensions' lock, try, assertion and append", "released_extensions.instructions_ratio", "<= 1.05")]
+    ("… the extensions' locks, acquires, assertion and append", "released_extensions.instructions_ratio", "<= 1.05")]
 
 
 def judge(figures, key, target):

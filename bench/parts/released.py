@@ -57,6 +57,8 @@ CASES = {
     "acquire_new": ("acquire of a new key", call("fence_acquire({namespace}, 'new' || {idx})")),
     "acquire_unleased": ("acquire without a lease, of a key that was not released",
                          call("fence_acquire({namespace}, {key}, 0)").but(prefix="unleased-")),
+    "try_acquire": ("try_fence_acquire without a lease, of a key that was not released",
+                    call("try_fence_acquire({namespace}, {key}, 0)").but(prefix="unleased-")),
     "acquire_refused": ("a refused try_fence_acquire", campaigns.CALLS["poll"][1]),
     "lock": ("fence_lock in a block", in_transaction(FENCE_LOCK).but(prefix="locked-")),
     "try": ("try_fence_lock in a block",

@@ -1,4 +1,4 @@
-"""Instructions of a lock, a try, an assertion and an append: the extensions vs the last release."""
+"""Instructions of the most frequent calls: the extensions vs the last release."""
 # The modules of bench/ have no annotations and are not on the path that mypy searches.
 # mypy: disable-error-code="import, misc"
 import os
@@ -9,7 +9,7 @@ from typing import Any
 
 import callgrind
 import released_build
-from parts.released import CASES, count_cases
+from parts.released import CASES, HELD, count_cases
 from pgserver import Server
 from release import LAST
 from report import Report
@@ -19,6 +19,9 @@ from work import WRITER, key_of
 OWNER = f"'n', 'k', 1, '{WRITER}'"
 ON_SQLITE = {"lock": "BEGIN; SELECT fence_lock('n', 'locked'); COMMIT",
              "try": "BEGIN; SELECT try_fence_lock('n', 'locked'); COMMIT",
+             "acquire_unleased": "SELECT fence_acquire('n', 'unleased', 0)",
+             "try_acquire": "SELECT try_fence_acquire('n', 'unleased', 0)",
+             "acquire_refused": "SELECT try_fence_acquire('n', 'held', 3600000)",
              "assert": f"BEGIN; SELECT fence_assert({OWNER}); COMMIT",
              "append": f"SELECT fenced_append({OWNER}, {{}}, 'entry')"}
 
@@ -26,6 +29,7 @@ ON_SQLITE = {"lock": "BEGIN; SELECT fence_lock('n', 'locked'); COMMIT",
 def on_postgresql(build: Path) -> dict[str, float]:
     with Server(build=build, conf=callgrind.SETTINGS) as server, Stage(server) as stage:
         stage.claim([key_of(0)])
+        stage.sql(HELD)
         counted: dict[str, float] = count_cases(stage, ON_SQLITE)
     return counted
 
