@@ -79,6 +79,9 @@ enum class Layer {
   drop_cascade,        // SQLite: a DROP of another table changes no protected row unasserted
   load_repairs,        // SQLite: loading Fence protects a rebuilt table again
   file_moved,          // SQLite: a file that was moved or deleted is refused
+  wal_deleted,         // SQLite: and so is a connection whose WAL was deleted
+  wal_at_commit,       // SQLite: also at COMMIT
+  wal_at_close,        // SQLite: and it runs no checkpoint when it closes
   served_format,       // tables of an older format are refused until they are upgraded
   unbroken_read,       // Citus: a read in pages fails if a trim or a delete has overtaken it
   row_check,           // a row of a protected table is changed under its key only

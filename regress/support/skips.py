@@ -6,9 +6,10 @@ from typing import Any
 
 import pytest
 
-# No registry has Citus, some cases need a later PostgreSQL or SQLite than Debian's, and
-# conda-forge's PostgreSQL 16 has no ICU.
-MAY_SKIP = ("has no Citus", "not in this major", "sql_in_a_progress_handler", "built without ICU")
+# No registry has Citus, some cases need a later PostgreSQL or SQLite than Debian's,
+# conda-forge's PostgreSQL 16 has no ICU, and most containers forbid mounts.
+MAY_SKIP = ("has no Citus", "not in this major", "sql_in_a_progress_handler", "built without ICU",
+            "cannot mount an overlay")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

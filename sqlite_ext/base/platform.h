@@ -89,6 +89,16 @@ struct FileLock {
 };
 FileLock lock_of_file(const FileStatus& file, uint64_t byte) noexcept;
 
+// The inode of a database's -shm file, in one system call; 0: there is none, or this is not Linux.
+uint64_t inode_of_shm(const char* database) noexcept;
+
+// Has the process mapped a -shm file that was deleted since? Only Linux tells.
+struct MappingFilter {
+  const void* address = nullptr;  // lies in the mapping; nullptr: any
+  uint64_t inode = 0;             // 0: any
+};
+bool maps_deleted_shm(const MappingFilter& filter) noexcept;
+
 // How the kernel says that a process is: 'R', 'S', 'D', 'T', …; 0: it is not seen from here.
 char state_of_process(int64_t pid) noexcept;
 

@@ -8,10 +8,12 @@
 #include <unistd.h>
 
 #include <cinttypes>
+#include <climits>
 #include <cstdio>
 #include <cstring>
 
 #include "core/base/boot_id.h"
+#include "core/base/text_sink.h"
 #include "sqlite_ext/base/platform.h"
 
 namespace fence {
@@ -203,6 +205,35 @@ FileLock lock_of_file(const FileStatus& file, uint64_t byte) noexcept {
     found.of_pending |= lock.first <= pending_byte && pending_byte <= lock.last;
   }
   return found;
+}
+
+uint64_t inode_of_shm(const char* database) noexcept {
+  char name[PATH_MAX];
+  TextSink sink(name, sizeof name);
+  sink.put(database);
+  sink.put("-shm");
+  struct stat found {};
+  return sink.whole() && stat(name, &found) == 0 ? found.st_ino : 0;
+}
+
+// "7f3a1c000000-7f3a1c008000 rw-s 00000000 fe:00 10995221    /srv/app.db-shm (deleted)"
+bool maps_deleted_shm(const MappingFilter& filter) noexcept {
+  const auto address = reinterpret_cast<uintptr_t>(filter.address);
+  ProcLines lines("/proc/self/maps");
+  char text[PATH_MAX];
+  while (lines.next(text, sizeof text)) {
+    uintptr_t begin = 0;
+    uintptr_t end = 0;
+    uint64_t inode = 0;
+    if (std::string_view(text).ends_with("-shm (deleted)") &&
+        std::sscanf(text, "%" SCNxPTR "-%" SCNxPTR " %*s %*s %*s %" SCNu64, &begin, &end, &inode) ==
+            3 &&
+        (address == 0 || (begin <= address && address < end)) &&
+        (filter.inode == 0 || filter.inode == inode)) {
+      return true;
+    }
+  }
+  return false;
 }
 
 char state_of_process(int64_t pid) noexcept {

@@ -56,6 +56,10 @@ const char* network_of_file(const char* name) noexcept {
 FileLock lock_of_file(const FileStatus&, uint64_t) noexcept { return {}; }
 char state_of_process(int64_t) noexcept { return 0; }
 
+// macOS has no /proc/self/maps, so a deleted WAL goes unnoticed.
+uint64_t inode_of_shm(const char*) noexcept { return 0; }
+bool maps_deleted_shm(const MappingFilter&) noexcept { return false; }
+
 void keep_library_loaded() noexcept {
   Dl_info library{};
   if (dladdr(reinterpret_cast<void*>(&keep_library_loaded), &library) != 0) {

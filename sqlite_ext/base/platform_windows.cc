@@ -139,6 +139,10 @@ const char* network_of_file(const char* name) noexcept {
 FileLock lock_of_file(const FileStatus&, uint64_t) noexcept { return {}; }
 char state_of_process(int64_t) noexcept { return 0; }
 
+// Windows keeps a lock until its own handle is closed, so no process loses its WAL.
+uint64_t inode_of_shm(const char*) noexcept { return 0; }
+bool maps_deleted_shm(const MappingFilter&) noexcept { return false; }
+
 int64_t own_process() noexcept { return GetCurrentProcessId(); }
 
 void lock_library() noexcept { AcquireSRWLockExclusive(&mutex); }

@@ -46,6 +46,11 @@ bool find_journal(Connection* connection, Diagnosis* diagnosis, Failure* failure
     add(Weakness::wal_reset, object, "-- upgrade to SQLite 3.51.3 or later, or to 3.50.7 or 3.44.6",
         diagnosis);
   }
+  if (std::strcmp(mode.name, "wal") == 0 && connection->wal_index.is_deleted(connection)) {
+    diagnosis->add(Weakness::moved);
+    diagnosis->object("file %s-shm", file_of_main(connection));
+    diagnosis->repair("-- restart this process");
+  }
   return true;
 }
 

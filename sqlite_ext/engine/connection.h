@@ -15,6 +15,7 @@
 #include "sqlite_ext/engine/guard.h"
 #include "sqlite_ext/engine/journal.h"
 #include "sqlite_ext/engine/statements.h"
+#include "sqlite_ext/engine/wal_index.h"
 #include "sqlite_ext/protect/protected_tables.h"
 #include "sqlite_ext/txn/application_writes.h"
 #include "sqlite_ext/txn/loan.h"
@@ -68,6 +69,7 @@ struct Connection {
   bool own_transaction = false;  // between begin_own and end_own
   RecentWriters writers;
   CheckedStorage storage;
+  WalIndex wal_index;
 
   // What the application has seen: a file of a lower generation is an older copy.
   int64_t min_generation = 0;

@@ -1,6 +1,7 @@
 #include "sqlite_ext/engine/journal.h"
 
 #include <cstring>
+#include <initializer_list>
 
 #include "core/base/layer.h"
 #include "sqlite_ext/engine/connection.h"
@@ -27,6 +28,12 @@ namespace {
 const Reason moved_file = {Code::configuration,
                            "file of database main was moved, replaced or deleted while it was open",
                            "close every connection to it, then open the file again"};
+const Reason deleted_wal = {
+    Code::configuration,
+    "WAL of database main was deleted while it was open, so this process no longer sees the "
+    "commits of others",
+    "restart the process, and let it open the database's files only through one copy of SQLite, "
+    "because closing any other descriptor drops its locks"};
 
 const char* file_name(sqlite3* db) noexcept { return sqlite3_db_filename(db, "main"); }
 
@@ -43,14 +50,13 @@ bool vfs_has_no_locks(sqlite3* db) noexcept {
   return found;
 }
 
-// The WAL of main, or else its rollback journal; nullptr: none is open.
+}  // namespace
+
 const sqlite3_file* open_journal(sqlite3* db) noexcept {
   sqlite3_file* file = nullptr;
   sqlite3_file_control(db, nullptr, SQLITE_FCNTL_JOURNAL_POINTER, &file);
   return file != nullptr && file->pMethods != nullptr ? file : nullptr;
 }
-
-}  // namespace
 
 bool read_journal_mode(Connection* connection, JournalMode* mode, Failure* failure) noexcept {
   Use use(connection, Sql::journal_mode);
@@ -81,6 +87,9 @@ const Reason* storage_fault(Connection* connection, const JournalMode& mode) noe
   if (has_moved(connection->db) && layer(Layer::file_moved)) {
     return &moved_file;
   }
+  if (std::strcmp(mode.name, "wal") == 0 && connection->wal_index.is_deleted(connection)) {
+    return &deleted_wal;
+  }
   if (opened_without_locks(connection)) {
     return &reasons::no_locks;
   }
@@ -100,10 +109,32 @@ bool check_storage(Connection* connection, Failure* failure) noexcept {
   return connection->storage.check(connection, failure);
 }
 
+bool check_wal_at_commit(Connection* connection, Failure* failure) noexcept {
+  WalIndex& index = connection->wal_index;
+  if (layer(Layer::wal_at_commit) && index.is_watched() &&
+      sqlite3_txn_state(connection->db, "main") == SQLITE_TXN_WRITE &&
+      index.is_deleted(connection)) {
+    failure->refuse(deleted_wal);
+    return false;
+  }
+  return true;
+}
+
+void check_wal_at_close(Connection* connection) noexcept {
+  // A waiting call may have checked only its side connection, which shares the index.
+  for (const Connection* one : {connection, connection->side}) {
+    if (layer(Layer::wal_at_close) && one != nullptr &&
+        one->wal_index.is_deleted_at_close(one->db)) {
+      sqlite3_db_config(connection->db, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, nullptr);
+    }
+  }
+}
+
 bool CheckedStorage::check(Connection* connection, Failure* failure) noexcept {
   const sqlite3_file* file = open_journal(connection->db);
   if (wal_ != nullptr && !has_moved(connection->db) &&
-      ((file == wal_ && file->pMethods == methods_) || !layer(Layer::wal_left))) {
+      ((file == wal_ && file->pMethods == methods_) || !layer(Layer::wal_left)) &&
+      !connection->wal_index.is_deleted(connection)) {
     // Resets it: left unfinished by the application, it would stand in the way of every COMMIT.
     const Use unasked(connection, Sql::journal_mode);
     return true;

@@ -13,6 +13,9 @@ struct JournalMode {
   char name[16] = {0};
 };
 
+// The WAL of main, or else its rollback journal; nullptr: none is open.
+const sqlite3_file* open_journal(sqlite3* db) noexcept;
+
 // The journal mode of main.
 bool read_journal_mode(Connection* connection, JournalMode* mode, Failure* failure) noexcept;
 
@@ -27,6 +30,13 @@ const Reason* storage_fault(Connection* connection, const JournalMode& mode) noe
 
 // ZF012 with that reason.
 bool check_storage(Connection* connection, Failure* failure) noexcept;
+
+// Before the COMMIT of a transaction that has the write lock: ZF012 if its WAL was deleted.
+bool check_wal_at_commit(Connection* connection, Failure* failure) noexcept;
+
+// Before the connection closes. The last checkpoint would copy a deleted WAL over the commits of
+// other processes, and then delete their WAL.
+void check_wal_at_close(Connection* connection) noexcept;
 
 // What check_storage remembers. SQLite prepares PRAGMA journal_mode anew each time that it runs, so
 // it is not asked while the WAL that was seen last is open: no other mode has one.

@@ -46,6 +46,7 @@ struct OwnerTable : VirtualTable {
   static void disconnected(Connection* connection) noexcept {
     connection->statements_owned = false;
     drop_statements(connection);
+    check_wal_at_close(connection);
     // Before the application's connection, whose settings then decide about the last checkpoint.
     close_side(connection);
   }

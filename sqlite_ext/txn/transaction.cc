@@ -146,7 +146,7 @@ struct TransactionTable : VirtualTable {
     if (connection->transaction.doomed) {
       failure.refuse_doomed(connection->transaction.first.get());
     } else if (check_locks(connection, &failure) && check_repeat(connection, &failure) &&
-               prepare_commit(connection, &failure)) {
+               prepare_commit(connection, &failure) && check_wal_at_commit(connection, &failure)) {
       return SQLITE_OK;
     }
     return failure.raise(table);

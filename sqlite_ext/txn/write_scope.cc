@@ -76,7 +76,8 @@ bool begin_own(Connection* connection, Failure* failure) noexcept {
 
 bool end_own(Connection* connection, bool done, Failure* failure) noexcept {
   connection->own_transaction = false;
-  if (done && run_statement(connection, Sql::commit, failure)) {
+  if (done && check_wal_at_commit(connection, failure) &&
+      run_statement(connection, Sql::commit, failure)) {
     return true;
   }
   // SQLite may have done so by itself (a full disk, a commit hook).

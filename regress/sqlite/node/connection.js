@@ -2,8 +2,10 @@
 // Loading, closing and reopening, from the main thread and from workers.
 
 const assert = require('node:assert/strict');
+const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
 const path = require('node:path');
+const { DatabaseSync } = require('node:sqlite');
 const { describe, test } = require('node:test');
 const { Worker } = require('node:worker_threads');
 const {
@@ -182,6 +184,46 @@ describe('close()', () => {
     assert.equal(b.append(2, 1), 1);
     b.db.close();
     assertReallyClosed(file);
+  });
+});
+
+// Each driver has a SQLite of its own, and the locks of one process do not exclude each other. So
+// the one that closes first takes itself for the last, and deletes the WAL.
+describe('node:sqlite beside better-sqlite3', () => {
+  function read(file) {
+    const db = new DatabaseSync(file);
+    db.prepare('SELECT * FROM notes').all();
+    return db;
+  }
+
+  function assertRefused(call) {
+    assert.match(refusal('ZF012', 'SQLITE_ERROR', call).text, /WAL.*was deleted/);
+  }
+
+  test('the owner does not overwrite its successor', (t) => {
+    const { a, file, open } = installed(t);
+    a.claim(1);
+    a.append(1, 0);
+    read(file).close();
+    execFileSync(process.execPath, ['-e', `
+      const b = new (require('./fixture').Client)(process.argv[1], '${writerB}');
+      b.claim(2);
+      b.append(2, 1);
+      b.db.close();`, file], { cwd: __dirname });
+    assertRefused(() => a.append(1, 1));
+    a.db.close();
+    assert.deepEqual(open(writerB).entries().map((entry) => entry.epoch), ['1', '2']);
+  });
+
+  test('the first call is refused although the process has opened the new WAL too', (t) => {
+    const { a, file, open } = installed(t);
+    a.db.close();
+    const b = open(writerB);
+    b.notes();
+    read(file).close();
+    const other = read(file);
+    assertRefused(() => b.claim(1));
+    other.close();
   });
 });
 
