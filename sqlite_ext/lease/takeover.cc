@@ -118,6 +118,7 @@ bool Takeover::leave_line(Connection* connection, Failure* failure) noexcept {
 
 // They would count again once the key is held.
 bool Takeover::remove_passed(Connection* connection, Failure* failure) noexcept {
+  bool removed = false;
   while (saw_passed_) {
     Waiter found;
     const auto find = [&](const Waiter& waiter) {
@@ -130,8 +131,25 @@ bool Takeover::remove_passed(Connection* connection, Failure* failure) noexcept 
         (saw_passed_ && !leave_queue(connection, log.seal_key, line_name(), found, failure))) {
       return false;
     }
+    removed |= saw_passed_;
   }
-  return true;
+  return !removed || end_quiet(connection, failure);
+}
+
+// A killed process may have had many places. Quiet ones would each hold up the free key in turn,
+// but this way they expire together. A live waiter has place_ms to wake up and notice.
+bool Takeover::end_quiet(Connection* connection, Failure* failure) noexcept {
+  const int64_t awake_ms = state.now_ms() + place_ms;
+  bool stored = true;
+  const auto wake = [&](Waiter waiter) {
+    if (waiter.awaits() == Awaited::lease && !waiter.is_campaign() && waiter.is_quiet() &&
+        awake_ms < waiter.seen_ms) {
+      waiter.seen_ms = awake_ms;
+      stored = update_waiter(connection, log.seal_key, line_name(), waiter, failure);
+    }
+    return stored;
+  };
+  return for_each_waiter(connection, log.seal_key, line_name(), wake, failure) && stored;
 }
 
 bool Takeover::take(Connection* connection, const WriterHash& writer, int64_t lease_ms,

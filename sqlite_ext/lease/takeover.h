@@ -57,6 +57,7 @@ class Takeover {
   bool read_times(Connection* connection, Failure* failure) noexcept;
   bool read_line(Connection* connection, Failure* failure) noexcept;
   bool remove_passed(Connection* connection, Failure* failure) noexcept;
+  bool end_quiet(Connection* connection, Failure* failure) noexcept;
 
   const LogName& name_;
   Candidate candidate_;

@@ -81,6 +81,36 @@ def test_far_waiters_are_served_in_order_and_drop_a_killed_one(line, wait, start
     assert line.places() == {}
 
 
+def test_the_killed_waiters_of_a_line_expire_together(line, wait, start, open_file):
+    """Otherwise the free key would wait 2 s for each one that follows a live waiter."""
+    near, far = start(OWNER), start(OWNER)
+    line.join(lambda: near.order(f"sql {ACQUIRE}"))
+    holder = wait(f"SELECT fence_acquire('n', 'k', {HOUR}, {HOUR})")
+    line.add_campaigns(FAR)
+    line.join(lambda: far.order(f"sql {ACQUIRE}"))
+    near.kill()
+    far.kill()
+    line.end_campaigns()
+    line.release()
+    assert holder.epoch() == EPOCH + 1
+    silent_until = time.monotonic() + 2.01  # A live waiter would have written by then.
+    wait_until(lambda: time.monotonic() > silent_until)
+    line.db.execute("SELECT fence_depose('n', 'k')").fetchone()
+    newcomer = open_file(isolation_level=None)
+    (tried,), = newcomer.execute("SELECT try_fence_acquire('n', 'k')")
+    assert json.loads(tried)["owned"]
+
+
+def test_a_far_waiter_stays_quiet_while_nobody_dies(line, wait):
+    holder = wait(f"SELECT fence_acquire('n', 'k', {HOUR}, {HOUR})")
+    for _ in range(FAR):
+        wait()
+    line.release()
+    assert holder.epoch() == EPOCH + 1
+    _, after_leaving = "\n".join(holder.traced).split("DELETE FROM main.fence_waiter_v1", 1)
+    assert "UPDATE main.fence_waiter_v1" not in after_leaving
+
+
 def test_a_far_waiter_shows_that_it_is_alive_before_it_passes_the_silent(line, wait):
     """Otherwise a later waiter could take it for one of them."""
     line.add_campaigns(FAR)  # None of them polls again.
