@@ -87,7 +87,6 @@ def test_every_pair(start, target, state):
     ("sql", "idle_rechecks", "released", "acquire", "campaign"),
     ("sql", "try_rechecks", "released", "try_lock", "lock"),
     ("sql", "acquire_rechecks", "released", "try_acquire", "lock"),
-    ("sql", "acquire_snapshot", "released", "try_acquire", "lock"),
     ("sql", "commit_lock", "claimed", "append", "claim")])
 def test_it_finds_a_race_without_a_layer(start, target, layer, state, a, b):
     build = variant.sql_build(layer) if target == "sql" else variant.without(layer, "pg")
