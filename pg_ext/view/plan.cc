@@ -166,6 +166,22 @@ bool is_driven_by_view(const PlannerInfo* root, const RelOptInfo* relation, cons
   return false;
 }
 
+// A bitmap of one search runs as that search does (find_searches), so both must have one cost.
+// Otherwise the planner would prefer the bitmap, which has no order, and sort its rows. The paths
+// of one search share their list of clauses.
+void cost_as_bitmap(IndexPath* search, const List* paths) {
+  for (int i = 0; i < list_length(paths); ++i) {
+    auto* other = static_cast<Path*>(list_nth(paths, i));
+    Path* bitmap =
+        IsA(other, BitmapHeapPath) ? castNode(BitmapHeapPath, other)->bitmapqual : nullptr;
+    if (bitmap != nullptr && IsA(bitmap, IndexPath) &&
+        castNode(IndexPath, bitmap)->indexclauses == search->indexclauses) {
+      search->path.startup_cost = Min(search->path.startup_cost, other->startup_cost);
+      search->path.total_cost = Min(search->path.total_cost, other->total_cost);
+    }
+  }
+}
+
 void add_paths(PlannerInfo* root, RelOptInfo* relation, Oid) {
   auto* index = linitial_node(IndexOptInfo, relation->indexlist);
   index->indrestrictinfo = relation->baserestrictinfo;
@@ -187,6 +203,9 @@ void add_paths(PlannerInfo* root, RelOptInfo* relation, Oid) {
     if (source_of(relation).spread != Spread::none && path->pathkeys != NIL &&
         !reads_one_key(castNode(IndexPath, path))) {
       path->pathkeys = NIL;
+    }
+    if (path->pathkeys != NIL) {
+      cost_as_bitmap(castNode(IndexPath, path), paths);
     }
     if (source_of(relation).spread == Spread::nodes && is_driven_by_view(root, relation, path)) {
       continue;

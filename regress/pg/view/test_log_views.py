@@ -183,6 +183,31 @@ def test_searches_use_the_index(tenant, partitions):
         assert pages(tenant, "fence", sql) <= 60, sql
 
 
+def sorts(connection, sql):
+    """Whether the view's plan sorts. Its rows must be in the plain table's order either way."""
+    with connection.transaction(force_rollback=True):
+        # A bitmap is then the cheapest path, as it is for a log whose entries lie among others.
+        connection.execute("SET LOCAL random_page_cost = 40")
+        assert rows(connection, "fence", sql) == rows(connection, "plain", sql), sql
+        return "Sort" in plan_of(connection, "fence", sql)["Node Type"]
+
+
+@pytest.mark.every_build
+@pytest.mark.parametrize("direction", ["ASC", "DESC"])
+def test_only_one_search_of_one_table_needs_no_sort(tenant, partitions, direction):
+    def query(condition, order=f"idx {direction}"):
+        return f"SELECT * FROM oplog_entries WHERE {condition} ORDER BY {order}"
+
+    assert not sorts(tenant, query(LOG))
+    assert not sorts(tenant, query(f"{LOG} AND idx > 3000"))
+    assert sorts(tenant, query(f"({LOG} AND idx > 5990) OR (namespace = 'b' AND key = 'k1'"
+                               " AND idx < 9)", f"namespace, key, idx {direction}"))
+    # With partitions, the planner prefers one search with a filter.
+    assert sorts(tenant, query(f"{LOG} AND (idx > 5900 OR idx < 100)")) or partitions > 1
+    across_keys = query("namespace = 'b'", f"key {direction}, idx {direction}")
+    assert sorts(tenant, across_keys) == (partitions > 1)
+
+
 def test_only_logs_that_pass_the_filter_are_counted(tenant):
     sql = "SELECT {} FROM oplog_status WHERE namespace = 'a' AND key LIKE '%777'"
     assert pages(tenant, "fence", sql.format("length")) <= pages(
