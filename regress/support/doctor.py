@@ -60,7 +60,7 @@ SWALLOW = ("CREATE FUNCTION shop.nothing() RETURNS trigger LANGUAGE plpgsql AS '
 # These need the extension's triggers or checks, or portable/test_doctor.py has the SQL edition's own cases.
 NOT_SHARED = {"key_renamed", "key_type", "key_nullable", "function", "event_triggers_off", "impostor", "key_dropped",
               "trigger_missing", "trigger_weak", "trigger_hollow", "foreign_partition", "unregistered", "role_dropped",
-              "writer_owns_fence", "other_owner", "cannot_evict"}
+              "recreated", "writer_owns_fence", "other_owner", "cannot_evict"}
 
 
 class Case(NamedTuple):

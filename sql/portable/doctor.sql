@@ -112,7 +112,8 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
     FROM fence_internal.protected AS p LEFT JOIN pg_class AS c ON c.oid = p.relation)
   SELECT 'gone', 'table ' || coalesce(p.name, p.relation::text), NULL,
     format('SELECT fence.fence_unprotect(%s)', p.relation::oid)
-  FROM protected AS p WHERE p.is_gone
+  FROM protected AS p
+  WHERE p.is_gone AND (p.namesake IS NULL OR p.namesake IN (SELECT relation FROM protected))
   UNION ALL
   SELECT 'renamed', 'table ' || p.relation, p.name, fence_internal.protect_call(p.relation)
   FROM protected AS p
@@ -120,10 +121,7 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
   UNION ALL
   SELECT 'impostor', 'table ' || p.name, NULL,
     fence_internal.protect_call(p.relation, name => p.name)
-      || CASE
-        WHEN p.columns IS NULL AND p.inserts = 'owner' THEN ''
-        ELSE format('; SELECT fence.fence_protect_columns(%L, %L, %L)', p.name, to_jsonb(p.columns),
-          p.inserts) END
+      || fence_internal.settings_calls(p.relation, p.namesake)
   FROM protected AS p WHERE p.namesake NOT IN (SELECT relation FROM protected)
   UNION ALL
   SELECT 'key_dropped', 'table ' || p.relation, p.lost_key,

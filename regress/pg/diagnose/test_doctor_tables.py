@@ -26,6 +26,10 @@ def unregister(table):
 TABLES = [
     Case("gone", 'DROP TABLE shop."Lea""der";',
          [("error", 'table shop."Lea""der"', "no longer exists")]),
+    Case("gone", "DROP TABLE shop.orders; CREATE VIEW shop.orders AS SELECT 1 AS id;",
+         [("error", "table shop.orders", "no longer exists")], name="view"),
+    Case("recreated", 'DROP TABLE shop."Lea""der"; CREATE TABLE shop."Lea""der"();',
+         [("error", 'table shop."Lea""der"', "was dropped and created again")]),
     Case("renamed", 'ALTER TABLE shop.orders RENAME TO "Old orders";',
          [("warning", 'table shop."Old orders"', "was named shop.orders when it was protected")]),
     Case("renamed", "ALTER TABLE shop.events SET SCHEMA other;",
@@ -136,6 +140,28 @@ def test_repair_leaves_the_settings_of_the_protection(healthy):
         doctor.run_sql(healthy, row[3])
     assert doctor.run_sql(healthy, registry) == before
     doctor.run_sql(healthy, doctor.AFTER_WORLD)
+
+
+@pytest.mark.parametrize("edition", ["extension", pytest.param("sql", marks=pytest.mark.sql_edition)],
+                         indirect=True, scope="module")
+@pytest.mark.parametrize("column, listed", [("state", "{state}"), ("other", "")])
+def test_the_repair_protects_a_table_that_was_created_again(healthy, column, listed):
+    """If a listed column is missing, it protects all columns."""
+    try:
+        doctor.run_sql(healthy, doctor.WORLD + f"""
+            SELECT fence.fence_protect_columns('shop.orders', '["state"]', 'anyone'),
+              fence.fence_protect_mode('shop.orders', 'warn');
+            DROP TABLE shop.orders; CREATE TABLE shop.orders({column} text, id bigint NOT NULL);""")
+        [(_, _, _, repair)] = doctor.doctor(healthy)
+        doctor.run_sql(healthy, repair)
+        assert doctor.run_sql(healthy, """
+            SELECT namespace, key_columns, columns, inserts, mode
+            FROM fence.fence_protected JOIN fence.fence_protected_settings USING (relation)
+            WHERE relation = 'shop.orders'::regclass""") == f"shop|{{id}}|{listed}|anyone|warn"
+        doctor.assert_rows(doctor.doctor(healthy),
+                           [("warning", "table shop.orders", "is in mode warn")], "repaired")
+    finally:
+        doctor.run_sql(healthy, doctor.AFTER_WORLD)
 
 
 @pytest.mark.parametrize("of, found", [("shop.orders", {"trigger_missing"}), ("shop.events_eu", {"unlogged"}),

@@ -51,6 +51,15 @@ COMMENT ON FUNCTION fence_internal.registration(oid) IS 'Returns the registered 
 
 \ir shared/declarations.sql
 
+-- One that a dump has brought with its triggers has the finding `unregistered` instead.
+CREATE FUNCTION fence_internal.recreated_table(protected oid) RETURNS oid STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT c.oid FROM fence_internal.protected AS p JOIN pg_catalog.pg_class AS c ON c.oid = to_regclass(p.protected_as)
+  WHERE p.relation = $1 AND c.relkind IN ('r', 'p') AND NOT EXISTS (SELECT FROM pg_catalog.pg_class AS old WHERE old.oid = $1)
+    AND NOT EXISTS (SELECT FROM pg_catalog.pg_trigger AS g WHERE g.tgrelid = c.oid AND g.tgname = 'fence_rows');
+END;
+COMMENT ON FUNCTION fence_internal.recreated_table(oid) IS 'Returns the unprotected table that has the name of a dropped protected table, or NULL';
+
 -- With the table's settings, or these instead.
 CREATE FUNCTION fence_internal.protect_call(protected oid, key_columns text[] DEFAULT NULL, subscriber text DEFAULT NULL, authority text DEFAULT NULL)
 RETURNS text STABLE LANGUAGE sql
@@ -62,7 +71,7 @@ BEGIN ATOMIC
     || ')'
   FROM jsonb_to_record(fence_internal.repaired_settings($1)) AS p(namespace text, key_columns text[], key text, by text, subscriber text),
     pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
-  WHERE c.oid = $1;
+  WHERE c.oid = coalesce(fence_internal.recreated_table($1), $1);
 END;
 COMMENT ON FUNCTION fence_internal.protect_call(oid, text[], text, text) IS
 'Returns the fence_protect call that protects a table again, with its settings or the given ones';
@@ -72,8 +81,10 @@ COMMENT ON FUNCTION fence_internal.protect_call(oid, text[], text, text) IS
 CREATE FUNCTION fence_internal.protected_table_faults()
 RETURNS TABLE(protected oid, part oid, kind text, object text, detail text, repair text) STABLE LANGUAGE sql
 BEGIN ATOMIC
-  SELECT p.relation::oid, NULL::oid, 'gone', format('table %s', p.protected_as), NULL, format('SELECT fence.fence_unprotect(%s)', p.relation::oid)
-  FROM fence_internal.protected AS p
+  SELECT p.relation::oid, NULL::oid, CASE WHEN recreated IS NULL THEN 'gone' ELSE 'recreated' END, format('table %s', p.protected_as), NULL,
+    CASE WHEN recreated IS NULL THEN format('SELECT fence.fence_unprotect(%s)', p.relation::oid)
+      ELSE fence_internal.protect_call(p.relation) || fence_internal.settings_calls(p.relation, recreated) END
+  FROM fence_internal.protected AS p, fence_internal.recreated_table(p.relation) AS recreated
   WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_class AS c WHERE c.oid = p.relation)
   UNION ALL
   SELECT t.protected, t.part, CASE WHEN to_regclass(p.protected_as) IS NULL THEN 'renamed' ELSE 'impostor' END,

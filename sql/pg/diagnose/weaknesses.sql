@@ -6,6 +6,7 @@ TABLE fence_internal.shared_weakness UNION ALL VALUES
   ('own_fault', 'error', '%s'),
   ('own_logged', 'warning', 'is logged, so each delegation grant waits for a flush and outdated lock state survives a crash'),
   ('impostor', 'error', 'was named %s when it was protected, and another relation now has that name (check whether programs write to it unprotected)'),
+  ('recreated', 'error', 'was dropped and created again, and the new table is not protected'),
   ('key_renamed', 'error', 'has a renamed key column, so all writes are refused: %s'),
   ('key_type', 'error', 'has a key column of an unsupported type or collation, so all writes are refused: %s'),
   ('key_nullable', 'error', 'allows NULL in key column %s, so all writes are refused (give every row a key before the repair)'),

@@ -14,6 +14,26 @@ RETURN CASE WHEN stored !~ '^[0-9]' THEN parse_ident(stored) END;
 COMMENT ON FUNCTION fence_internal.name_parts(text) IS
 'Returns the schema and the name in the stored name of a table';
 
+-- If the new table lacks one of the listed columns, it may only have been renamed, so all columns
+-- are the owner's.
+CREATE FUNCTION fence_internal.settings_calls(protected oid, successor oid)
+RETURNS text STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT concat(
+    CASE WHEN s.columns IS NOT NULL OR s.inserts <> 'owner'
+      THEN format('; SELECT fence.fence_protect_columns(%L, %L, %L)', name,
+        CASE WHEN 'columns' <> ALL (
+            fence_internal.refused_settings($2, fence_internal.registration($1)))
+          THEN to_jsonb(s.columns) END, s.inserts) END,
+    CASE WHEN s.mode <> 'refuse'
+      THEN format('; SELECT fence.fence_protect_mode(%L, %L)', name, s.mode) END)
+  FROM fence_internal.protected_settings AS s, fence_internal.name_to_store($2) AS name
+  WHERE s.relation = $1;
+END;
+COMMENT ON FUNCTION fence_internal.settings_calls(oid, oid) IS
+'Returns the calls that follow fence_protect to give a table the settings of the one whose name it'
+' has taken';
+
 -- The tables that are protected, and their partitions at any depth.
 -- Reads pg_inherits, because pg_partition_tree would lock every partition.
 CREATE VIEW fence_internal.protected_part AS
