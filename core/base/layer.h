@@ -74,6 +74,7 @@ enum class Layer {
   finish_alone,        // nor does one that finishes a job's run again
   key_hidden,          // PostgreSQL: a refusal hides a row's key from a role that cannot read it
   swapped_name,        // PostgreSQL: a table that takes a protected one's name must be protected
+  dropped_name,        // PostgreSQL: also if its transaction has dropped the protected one
   section_grace,       // a waiter lets the holder's open transactions finish before it revokes
   return_grace,        // after an outage, lapsed executors get time to return
   drop_cascade,        // SQLite: a DROP of another table changes no protected row unasserted

@@ -1,7 +1,9 @@
 """A table that takes the name of a protected one must be protected when the transaction commits."""
+import subprocess
 from collections.abc import Iterator
 from typing import Any
 
+import psycopg
 import pytest
 from pg.locks import Database, outcome
 from pgserver import Server
@@ -11,6 +13,8 @@ pytestmark = pytest.mark.expects_in_log("guard_broken")
 PROTECT = """SELECT fence_protect('app."Job"', 'n', '["id"]')"""
 AWAY = 'ALTER TABLE "Job" RENAME TO old'
 SWAP = f'{AWAY}; ALTER TABLE new RENAME TO "Job"'
+DROP = 'DROP TABLE "Job"'
+REBUILD = f'INSERT INTO new TABLE "Job"; {DROP}; ALTER TABLE new RENAME TO "Job"'
 INSERT = 'INSERT INTO app."Job" VALUES (1)'
 SWAPS = {
     "renames": SWAP,
@@ -25,6 +29,10 @@ SWAPS = {
                   ' CREATE SCHEMA app CREATE TABLE "Job"(id int NOT NULL)',
     "old_one_dropped": f"{SWAP}; DROP TABLE old",
     "old_one_unprotected": f"{SWAP}; SELECT fence_unprotect('old')",
+    "rebuild": REBUILD,
+    "rebuild_in_a_savepoint": f'SAVEPOINT s; {DROP}; RELEASE s; ALTER INDEX new RENAME TO "Job"',
+    "rebuild_elsewhere": f'{DROP}; ALTER TABLE next."Job" SET SCHEMA app',
+    "rebuild_of_the_schema": "DROP SCHEMA app CASCADE; ALTER SCHEMA next RENAME TO app",
     "quoted": f"SET LOCAL quote_all_identifiers = on; {SWAP}",
     "as_0_4_0_stored_it": "ALTER TABLE fence_internal.protected DISABLE TRIGGER guard_rows;"
                           """ UPDATE fence_internal.protected SET protected_as = '"app"."Job"';"""
@@ -39,7 +47,14 @@ CORRECT = {
     "unprotected_before": f"""SELECT fence_unprotect('"Job"'); {SWAP}""",
     "registered_anew": f"""{AWAY}; SELECT fence_protect('old', 'n', '["id"]');
         ALTER TABLE new RENAME TO "Job";""",
-    "dropped_before": 'DROP TABLE "Job"; CREATE TABLE "Job"(id int)',
+    "dropped_before": f'{DROP}; CREATE TABLE "Job"(id int)',
+    "reset": """DROP SCHEMA app CASCADE; CREATE SCHEMA app; CREATE TABLE "Job"(v int);
+        ALTER TABLE "Job" RENAME v TO id; ALTER TABLE "Job" ADD CONSTRAINT one PRIMARY KEY (id);
+        ALTER TABLE "Job" RENAME CONSTRAINT one TO two; ALTER SCHEMA app OWNER TO pg_monitor""",
+    "dropped_by_another_transaction":
+        f'{DROP}; COMMIT AND CHAIN; ALTER TABLE new RENAME TO "Job"',
+    "rebuild_undone": f"SAVEPOINT s; {REBUILD}; ROLLBACK TO s",
+    "unprotected_before_a_rebuild": f"""SELECT fence_unprotect('"Job"'); {REBUILD}""",
     "view": f'{AWAY}; CREATE VIEW "Job" AS TABLE old',
     "temporary": 'CREATE TEMP TABLE "Job"(id int)',
     "other_schema": 'CREATE TABLE public."Job"(id int)'}
@@ -76,6 +91,37 @@ def test_the_second_rename_is_refused_in_another_session_too(database: Database,
     db.execute(AWAY)
     with database.connect() as other:
         assert outcome(other.execute, 'ALTER TABLE app.new RENAME TO "Job"') == "ZF020"
+
+
+def test_alembics_batch_mode_commits_only_with_fence_protect(db: Any) -> None:
+    alembic = pytest.importorskip("alembic.operations")
+    migration = pytest.importorskip("alembic.migration")
+    sqlalchemy = pytest.importorskip("sqlalchemy")
+    engine = sqlalchemy.create_engine("postgresql+psycopg://", poolclass=sqlalchemy.NullPool,
+                                      creator=lambda: psycopg.connect(db.info.dsn))
+
+    def migrate(last: str) -> None:
+        with engine.begin() as connection:
+            op = alembic.Operations(migration.MigrationContext.configure(connection))
+            with op.batch_alter_table("Job", schema="app", recreate="always") as table:
+                table.add_column(sqlalchemy.Column("v", sqlalchemy.Integer))
+            op.execute(last)
+
+    with pytest.raises(sqlalchemy.exc.DBAPIError, match="has taken the name"):
+        migrate("SELECT")
+    migrate(PROTECT.replace("fence_protect", "fence.fence_protect"))
+    assert outcome(db.execute, 'INSERT INTO "Job"(id, v) VALUES (1, 1)') == "ZF005"
+
+
+def test_pg_restore_may_replace_the_table(server: Server, db: Any) -> None:
+    def run(tool: str, *arguments: str, given: bytes = b"") -> bytes:
+        return subprocess.run([server.bindir / tool, "-d", db.info.dbname, *arguments], input=given,
+                              env=server.environment(), stdout=subprocess.PIPE, check=True).stdout
+
+    db.execute('ALTER TABLE "Job" ADD PRIMARY KEY (id)')
+    before = db.execute("""SELECT '"Job"'::regclass::oid""").fetchone()
+    run("pg_restore", "--clean", "--single-transaction", given=run("pg_dump", "-Fc", "-n", "app"))
+    assert db.execute("""SELECT '"Job"'::regclass::oid""").fetchone() != before
 
 
 def test_a_swap_is_not_prepared(db: Any) -> None:

@@ -10,6 +10,9 @@ COMMENT ON FUNCTION fence_internal.note_taken_name(pg_ddl_command, oid) IS
 
 -- The name of a dropped table is free, because a tool that resets a database replays the migrations.
 -- Its OID may be another table's after a restore, so the trigger tells whether it still exists.
+--
+-- The exception is a rebuild, which drops the table and renames its copy in one transaction. That
+-- transaction still holds the lock of the table that it has dropped.
 CREATE FUNCTION fence_internal.guard_names() RETURNS event_trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off
 SET quote_all_identifiers = off SET enable_seqscan = off AS $$
@@ -33,7 +36,11 @@ BEGIN
         WHERE p.protected_as COLLATE "C" IN (format('%I.%I', n.nspname, c.relname),
             format('"%s"."%s"', replace(n.nspname, '"', '""'), replace(c.relname, '"', '""')))
           AND p.relation <> c.oid
-          AND (SELECT true FROM pg_trigger AS g WHERE g.tgrelid = p.relation AND g.tgname = 'fence_rows')
+          AND CASE
+            WHEN (SELECT true FROM pg_trigger AS g WHERE g.tgrelid = p.relation AND g.tgname = 'fence_rows') THEN true
+            WHEN TG_TAG NOT LIKE 'ALTER %' OR EXISTS (SELECT FROM pg_class WHERE oid = p.relation) THEN false
+            ELSE p.relation IN (SELECT l.relation FROM pg_locks AS l WHERE (l.pid, l.mode) = (pg_backend_pid(), 'AccessExclusiveLock')) -- layer: dropped_name
+          END
         LIMIT 1)
     LOOP
       BEGIN
