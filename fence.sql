@@ -7049,7 +7049,7 @@ END $$;
 --   keys        the stamp of the lists of asserted keys
 --   exemptions  the stamps of the tables' exemptions
 --   listed      how many listed keys the transaction has yet to pay for
---   unasserted  whether the last list was empty, in which case the clause reads the exemptions
+--   unasserted  whether the last list was empty
 --   overrides   whether the transaction has called fence_override
 --   warned      the tables in mode warn for which the transaction has reported a write
 --
@@ -7148,11 +7148,22 @@ END $$;
 CREATE OR REPLACE FUNCTION fence_internal.list_exemptions(target regclass, updates boolean)
 RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
-  p fence_internal.protected := fence_internal.latest_protection(target);
+  p fence_internal.protected;
   answer pg_catalog.jsonb;
   stamp pg_catalog.text;
   stamps pg_catalog.text;  -- an assignment costs less than PERFORM
 BEGIN
+  IF fence_internal.needs_exemptions() THEN
+    p := fence_internal.latest_protection(target);
+  ELSE
+    -- The rows may all have listed keys, so settings that may be out of date must not raise 40001.
+    SELECT * INTO p FROM fence_internal.protected AS one
+    WHERE one.relation = target AND (one.inserts = 'anyone' OR one.mode = 'warn')
+      AND (one.xmax = 0 OR fence_internal.reads_latest());
+    IF NOT FOUND THEN
+      RETURN NULL;
+    END IF;
+  END IF;
   IF updates AND p.columns IS NOT NULL THEN
     -- The clause has compared the key, and each blanked column costs time for each row.
     answer := nullif(jsonb_build_object('unlisted',
@@ -7175,19 +7186,22 @@ BEGIN
   RETURN answer || jsonb_build_object('stamp', stamp);
 END $$;
 
--- A clause reads the exemptions only if its call of list_keys, which comes first, has found no key,
--- or if the transaction has an override.
+-- Whether the clause's call of list_keys, which comes first, has found no key, or the transaction
+-- has an override.
 -- [PUBLIC may execute]
 CREATE OR REPLACE FUNCTION fence_internal.needs_exemptions() RETURNS boolean STABLE LANGUAGE sql
 RETURN current_setting('fence_internal.unasserted', true) = 'true'
   OR current_setting('fence_internal.overrides', true) = 'on';
 
+-- An INSERT always reads the exemptions, because a job that holds keys may queue rows of others. An
+-- UPDATE beside listed keys does not, because finding the unlisted columns would add a third to the
+-- transaction of an owner that updates one row.
 -- [PUBLIC may execute]
 -- [no search_path] It qualifies every name.
 CREATE OR REPLACE FUNCTION fence_internal.exemptions(target regclass, updates boolean)
 RETURNS jsonb IMMUTABLE LANGUAGE plpgsql AS $$
 BEGIN
-  RETURN CASE WHEN fence_internal.needs_exemptions()
+  RETURN CASE WHEN NOT updates OR fence_internal.needs_exemptions()
     THEN fence_internal.list_exemptions(target, updates) END;
 END $$;
 
@@ -8750,6 +8764,26 @@ RETURN CASE WHEN stored !~ '^[0-9]' THEN parse_ident(stored) END;
 COMMENT ON FUNCTION fence_internal.name_parts(text) IS
 'Returns the schema and the name in the stored name of a table';
 
+-- If the new table lacks one of the listed columns, it may only have been renamed, so all columns
+-- are the owner's.
+CREATE OR REPLACE FUNCTION fence_internal.settings_calls(protected oid, successor oid)
+RETURNS text STABLE LANGUAGE sql
+BEGIN ATOMIC
+  SELECT concat(
+    CASE WHEN s.columns IS NOT NULL OR s.inserts <> 'owner'
+      THEN format('; SELECT fence.fence_protect_columns(%L, %L, %L)', name,
+        CASE WHEN 'columns' <> ALL (
+            fence_internal.refused_settings($2, fence_internal.registration($1)))
+          THEN to_jsonb(s.columns) END, s.inserts) END,
+    CASE WHEN s.mode <> 'refuse'
+      THEN format('; SELECT fence.fence_protect_mode(%L, %L)', name, s.mode) END)
+  FROM fence_internal.protected_settings AS s, fence_internal.name_to_store($2) AS name
+  WHERE s.relation = $1;
+END;
+COMMENT ON FUNCTION fence_internal.settings_calls(oid, oid) IS
+'Returns the calls that follow fence_protect to give a table the settings of the one whose name it'
+' has taken';
+
 IF old_version < '{0,4,0}' THEN
 -- The tables that are protected, and their partitions at any depth.
 -- Reads pg_inherits, because pg_partition_tree would lock every partition.
@@ -9627,7 +9661,8 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
     FROM fence_internal.protected AS p LEFT JOIN pg_class AS c ON c.oid = p.relation)
   SELECT 'gone', 'table ' || coalesce(p.name, p.relation::text), NULL,
     format('SELECT fence.fence_unprotect(%s)', p.relation::oid)
-  FROM protected AS p WHERE p.is_gone
+  FROM protected AS p
+  WHERE p.is_gone AND (p.namesake IS NULL OR p.namesake IN (SELECT relation FROM protected))
   UNION ALL
   SELECT 'renamed', 'table ' || p.relation, p.name, fence_internal.protect_call(p.relation)
   FROM protected AS p
@@ -9635,10 +9670,7 @@ RETURNS TABLE(kind text, object text, detail text, repair text) STABLE LANGUAGE 
   UNION ALL
   SELECT 'impostor', 'table ' || p.name, NULL,
     fence_internal.protect_call(p.relation, name => p.name)
-      || CASE
-        WHEN p.columns IS NULL AND p.inserts = 'owner' THEN ''
-        ELSE format('; SELECT fence.fence_protect_columns(%L, %L, %L)', p.name, to_jsonb(p.columns),
-          p.inserts) END
+      || fence_internal.settings_calls(p.relation, p.namesake)
   FROM protected AS p WHERE p.namesake NOT IN (SELECT relation FROM protected)
   UNION ALL
   SELECT 'key_dropped', 'table ' || p.relation, p.lost_key,

@@ -23,9 +23,13 @@ DELETE = "DELETE FROM {table}"
 COPY = "COPY {table}(id, owner, balance) FROM STDIN"
 
 ASSERT = f"SELECT fence_assert_many('{NAMESPACE}', '{{keys}}', 1, '{WRITER}')"
+LOCKS = f"SELECT fence_lock('{NAMESPACE}', 'first'), fence_lock('{NAMESPACE}', 'second')"
+# After these, the SQL edition stops listing the keys, if there are more than eight.
+SMALL_WRITES = ASSERT + 8 * "; UPDATE fenced SET balance = 0 WHERE id = 0"
 OVERRIDE = "SELECT fence_override('fenced')"
 PROTECT = f"""SELECT fence_protect('fenced', '{NAMESPACE}', '["owner"]')"""
 LIST_COLUMNS = """SELECT fence_protect_columns('fenced', '["state", "result"]')"""
+OPEN_INSERTS = "SELECT fence_protect_columns('fenced', NULL, 'anyone')"
 RUN_COLUMNS = ", state text DEFAULT 'queued', result jsonb DEFAULT '{}'"
 
 
@@ -43,16 +47,19 @@ CASES = {
     "update": Case("UPDATE", UPDATE, ASSERT),
     "copy": Case("COPY", COPY, ASSERT),
     "delete": Case("DELETE", DELETE, ASSERT),
+    "delete_late": Case("DELETE after eight small statements", DELETE, SMALL_WRITES),
     "unlisted": Case("UPDATE of an unlisted column", UPDATE, "", LIST_COLUMNS, RUN_COLUMNS),
     "override": Case("UPDATE under an override", UPDATE, OVERRIDE),
-    "anyone": Case("INSERT by anyone", INSERT, "",
-                   "SELECT fence_protect_columns('fenced', NULL, 'anyone')"),
+    "anyone": Case("INSERT by anyone", INSERT, "", OPEN_INSERTS),
+    "anyone_held": Case("INSERT by anyone, beside held keys", INSERT, LOCKS, OPEN_INSERTS),
+    "unlisted_held": Case("unlisted, beside held keys", UPDATE, LOCKS, LIST_COLUMNS, RUN_COLUMNS),
     "warn": Case("INSERT in mode warn", INSERT, "", "SELECT fence_protect_mode('fenced', 'warn')"),
     "wide": Case("unlisted, beside 100 kB unlisted", UPDATE, "", LIST_COLUMNS,
                  RUN_COLUMNS + ", wide bytea", wide=True),
     "wide_listed": Case("unlisted, beside 100 kB listed", UPDATE, "",
                         LIST_COLUMNS.replace("result", "wide"), RUN_COLUMNS + ", wide bytea",
                         wide=True)}
+CASES["wide_held"] = CASES["wide_listed"]._replace(title="that, beside held keys", opening=LOCKS)
 
 
 class Session(Protocol):
@@ -115,7 +122,7 @@ class Trial:
                  statement: str) -> dict[str, float]:
         around = session.spend("BEGIN")
         if opening and table == "fenced":
-            around += session.spend(opening.format(keys=self.keys))
+            around += sum(map(session.spend, opening.format(keys=self.keys).split(";")))
         spent = (session.copy(table, self.copied) if statement == COPY else
                  session.spend(statement.format(table=table, numbers=self.numbers)))
         around += session.spend("COMMIT")

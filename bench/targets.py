@@ -8,7 +8,7 @@ HOLDS = {"<=": operator.le, "<": operator.lt, ">=": operator.ge, "=": operator.e
 
 # The parts that measure them.
 PARTS = ("job", "objects", "append", "batch", "locks", "campaigns", "rush", "sqlite", "released",
-         "released_extensions", "cycles")
+         "released_extensions", "cycles", "bulk_sql")
 TARGETS = [
     ("a job on psycopg 3 or pg: round trips added to a statement", "job.added_trips", "<= 0"),
     ("… in transactions, time vs an advisory lock, with 1 ms of delay: extension",
@@ -32,6 +32,7 @@ TARGETS = [
     ("… with 100 holders", "sql.try_skip100.instructions", "< 700000"),
     ("SQL edition: cores that 20 waiters use in fence_lock", "rush.sql.20.fence_lock.cores", "<= 0.05"),
     ("… 200 waiters", "rush.sql.200.fence_lock.cores", "<= 0.5"),
+    ("SQL edition: open inserts beside held keys, CPU vs an unprotected table", "bulk.sql.anyone_held.over_plain", "<= 5"),
     ("SQLite: time to serve 200 waiters in fence_lock vs BEGIN IMMEDIATE, in WAL mode",
      "rush.sqlite.200.wal.pooled.ms_ratio", "<= 2"),
     ("… on new connections", "rush.sqlite.200.wal.new.ms_ratio", "<= 2"),

@@ -185,6 +185,20 @@ def test_the_triggers_of_a_release_follow_the_new_settings(old):
     assert_fenced(old)
 
 
+def test_the_last_releases_triggers_admit_open_inserts_at_once_beside_a_held_key(sql_server):
+    insert = "INSERT INTO queue SELECT generate_series(1, 9)"
+    with new_database(sql_server, version=release.LAST) as old, old.connect(SUPERUSER) as db:
+        old.execute(INSTALLER, """CREATE TABLE queue(id int NOT NULL);
+            SELECT fence_protect('queue', 'n', '["id"]');
+            SELECT fence_protect_columns('queue', NULL, 'anyone')""")
+        assert install(old) == ""
+        db.execute(f"SET track_functions = pl; BEGIN; SELECT fence_lock('n', 1); {insert}")
+        assert db.execute("SELECT FROM pg_stat_xact_user_functions"
+                          " WHERE funcname = 'check_row'").fetchall() == []
+        db.execute("COMMIT")
+        assert old.ask(INSTALLER, "DELETE FROM queue") == "ZF005"
+
+
 def test_the_doctor_reports_a_table_that_was_dropped_before_the_upgrade(old):
     old.execute(INSTALLER, "DROP TABLE job")
     assert install(old) == ""

@@ -155,6 +155,28 @@ def test_exempt_rows_are_not_checked_singly(db):
         assert in_transaction(db, setting, statement) == result, (setting, statement)
 
 
+@pytest.mark.parametrize("setting, results", [
+    (ANYONE, {INSERT: 0, f"{INSERT} UNION ALL SELECT '', 0": "ZF010", DELETE: "ZF005",
+              UPDATE_NOTE: "ZF005"}),
+    (COLUMNS, {INSERT: "ZF005", DELETE: "ZF005"}), (WARN, {INSERT: 1, DELETE: 1})],
+    ids=["anyone", "columns", "warn"])
+def test_exempt_inserts_are_not_checked_singly_beside_held_keys(db, setting, results):
+    db.execute(f"{setting}; SET ROLE {APP}")
+    for level in "READ COMMITTED", "SERIALIZABLE":
+        first = f"SET TRANSACTION ISOLATION LEVEL {level}", asserts(2)
+        assert {one: in_transaction(db, *first, one) for one in results} == results, level
+
+
+@pytest.mark.parametrize("keys, result", [(10, 0), (2, "40001")])
+def test_settings_that_changed_after_the_snapshot_stop_only_rows_without_a_key(db, database, keys,
+                                                                               result):
+    db.execute(ANYONE)
+    db.execute(f"BEGIN ISOLATION LEVEL REPEATABLE READ; {asserts(keys)}")
+    database.execute(INSTALLER, "SELECT fence_protect_columns('t', NULL)")
+    assert run(db, INSERT) == result
+    db.rollback()
+
+
 def test_a_column_that_was_renamed_after_the_snapshot_is_still_the_owners(db, database):
     db.execute(COLUMNS)
     db.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT")

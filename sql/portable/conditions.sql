@@ -15,7 +15,7 @@
 --   keys        the stamp of the lists of asserted keys
 --   exemptions  the stamps of the tables' exemptions
 --   listed      how many listed keys the transaction has yet to pay for
---   unasserted  whether the last list was empty, in which case the clause reads the exemptions
+--   unasserted  whether the last list was empty
 --   overrides   whether the transaction has called fence_override
 --   warned      the tables in mode warn for which the transaction has reported a write
 --
@@ -113,11 +113,22 @@ END $$;
 CREATE FUNCTION fence_internal.list_exemptions(target regclass, updates boolean)
 RETURNS jsonb SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
-  p fence_internal.protected := fence_internal.latest_protection(target);
+  p fence_internal.protected;
   answer jsonb;
   stamp text;
   stamps text;  -- an assignment costs less than PERFORM
 BEGIN
+  IF fence_internal.needs_exemptions() THEN
+    p := fence_internal.latest_protection(target);
+  ELSE
+    -- The rows may all have listed keys, so settings that may be out of date must not raise 40001.
+    SELECT * INTO p FROM fence_internal.protected AS one
+    WHERE one.relation = target AND (one.inserts = 'anyone' OR one.mode = 'warn')
+      AND (one.xmax = 0 OR fence_internal.reads_latest());
+    IF NOT FOUND THEN
+      RETURN NULL;
+    END IF;
+  END IF;
   IF updates AND p.columns IS NOT NULL THEN
     -- The clause has compared the key, and each blanked column costs time for each row.
     answer := nullif(jsonb_build_object('unlisted',
@@ -140,19 +151,22 @@ BEGIN
   RETURN answer || jsonb_build_object('stamp', stamp);
 END $$;
 
--- A clause reads the exemptions only if its call of list_keys, which comes first, has found no key,
--- or if the transaction has an override.
+-- Whether the clause's call of list_keys, which comes first, has found no key, or the transaction
+-- has an override.
 -- [PUBLIC may execute]
 CREATE FUNCTION fence_internal.needs_exemptions() RETURNS boolean STABLE LANGUAGE sql
 RETURN current_setting('fence_internal.unasserted', true) = 'true'
   OR current_setting('fence_internal.overrides', true) = 'on';
 
+-- An INSERT always reads the exemptions, because a job that holds keys may queue rows of others. An
+-- UPDATE beside listed keys does not, because finding the unlisted columns would add a third to the
+-- transaction of an owner that updates one row.
 -- [PUBLIC may execute]
 -- [no search_path] It qualifies every name.
 CREATE FUNCTION fence_internal.exemptions(target regclass, updates boolean)
 RETURNS jsonb IMMUTABLE LANGUAGE plpgsql AS $$
 BEGIN
-  RETURN CASE WHEN fence_internal.needs_exemptions()
+  RETURN CASE WHEN NOT updates OR fence_internal.needs_exemptions()
     THEN fence_internal.list_exemptions(target, updates) END;
 END $$;
 
