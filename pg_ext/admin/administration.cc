@@ -277,7 +277,7 @@ FENCE_FUNCTION(fence_pg_namespace_set) {
   if (wanted.rule.in_space && !read_space(wanted.space, &space)) {
     arguments.refuse(reasons::no_shard_space);
   }
-  warn_of_other_nodes();
+  check_set_on_all_nodes();
   begin_own_transaction();
   note_ownership_change();
   if (wanted.rule.in_space) {
@@ -305,7 +305,7 @@ FENCE_FUNCTION(fence_pg_policy_set) {
   }
   check_may_administer();
   check_alone({});
-  warn_of_other_nodes();
+  check_set_on_all_nodes();
   begin_own_transaction();
   note_policy_change(policy);
   begin_term();  // under the policy that the promotion found

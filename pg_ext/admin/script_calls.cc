@@ -55,13 +55,13 @@ FENCE_FUNCTION(fence_pg_begin_access) {
     arguments.name(1, reasons::bad_namespace);
   }
   check_may_administer();
+  check_set_on_all_nodes();
   Relation table = open_table(relations().access, ShareRowExclusiveLock);
   hold_table_in_savepoint(RelationGetRelid(table), ShareRowExclusiveLock);
   if (IsolationUsesXactSnapshot()) {
     check_snapshot_is_new(table);
   }
   table_close(table, NoLock);
-  warn_of_other_nodes();
   flush_with_this_transaction();
   PG_RETURN_OID(get_role_oid(NameStr(*DatumGetName(arguments.datum(0))), false));
 }

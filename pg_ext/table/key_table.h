@@ -68,8 +68,9 @@ const OwnTable& shard_table(const OwnTable& whole, const Placement& placement);
 // Changes whenever a shard comes to this node or leaves it.
 uint64_t hash_local_placements();
 
-// A WARNING where the keys are distributed and a setting is made on one node alone.
-void warn_of_other_nodes();
+// For a grant, mode or policy, which each node stores for itself: ZF012 if the keys are
+// distributed, unless Citus runs the call as a command on its nodes.
+void check_set_on_all_nodes();
 
 }  // namespace fence
 

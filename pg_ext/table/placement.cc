@@ -1,5 +1,6 @@
 #include <algorithm>
 
+#include "core/base/layer.h"
 #include "pg_ext/call/arguments.h"
 #include "pg_ext/table/key_table.h"
 #include "pg_ext/table/owner_rights.h"
@@ -36,6 +37,10 @@ const Reason passed_in_block = {
     "refused commit",
     "connect to the node that stores the key, or make the call in autocommit mode; a lock needs "
     "that node, because it would end with its statement"};
+const Reason on_one_node = {
+    Code::configuration, "the keys are distributed, but this call would change only one node",
+    "make the call through run_command_on_all_nodes() on the coordinator; after restoring a dump "
+    "of all keys, first run DROP VIEW fence_internal.distributed"};
 const Reason not_together = {
     Code::configuration,
     "Fence's tables on this node are not distributed the way fence_distribute() set them up",
@@ -268,12 +273,10 @@ uint64_t hash_local_placements() {
   return hash;
 }
 
-void warn_of_other_nodes() {
-  if (relations().record.spread == Spread::nodes && !is_session_of("citus_run_command")) {
-    ereport(
-        WARNING,
-        (errmsg("this change applies only to the current node, although the keys are distributed"),
-         errhint("Use run_command_on_all_nodes() to make the call on every node.")));
+void check_set_on_all_nodes() {
+  if (relations().record.spread == Spread::nodes && !is_session_of("citus_run_command") &&
+      layer(Layer::all_nodes)) {
+    raise_error(on_one_node);
   }
 }
 

@@ -1,7 +1,7 @@
 """fence_purge and fence_reset beside other sessions, and what they leave alone."""
 import psycopg
 import pytest
-from scene import code_of, owner, wait_until
+from scene import Background, code_of, owner, wait_until
 
 pytestmark = pytest.mark.quick
 
@@ -106,3 +106,16 @@ def test_a_writer_may_not_administer(scene, sql):
     with pytest.raises(psycopg.errors.InsufficientPrivilege):
         one.execute(f"SELECT * FROM fence.{sql}")
     scene.observer.execute("SELECT fence.fence_revoke_writer('administered')")
+
+
+def test_a_setting_is_refused_while_the_keys_count_as_distributed(home):
+    """Needs no Citus: this is the state in which a coordinator's dump is restored."""
+    settings = ["fence_namespace_set('n', 'required')", "fence_policy_set('local')",
+                "fence_grant_reader(current_user)", "fence_revoke_reader(current_user)"]
+    home.observer.execute("CREATE VIEW fence_internal.distributed AS SELECT true AS distributed")
+    node = home.connect()
+    codes = [Background(node.execute, f"SELECT fence.{one}").get() for one in settings]
+    home.observer.execute("DROP VIEW fence_internal.distributed")
+    assert codes == ["ZF012"] * len(settings)
+    for one in settings:
+        node.execute(f"SELECT fence.{one}")

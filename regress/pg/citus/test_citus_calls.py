@@ -63,16 +63,22 @@ def test_call_that_citus_does_not_pass_on_is_told_the_node(cluster):
     assert cluster.append(1, 1, by=cluster.connect_to(other)) == 1
 
 
-@pytest.mark.expects_in_log("applies only to the current node")
 def test_what_needs_all_keys_is_refused_rather_than_answered_in_part(cluster):
     cluster.claim(1)
-    cluster.at_key().execute("SELECT fence.shard_space_create('space', 4)")
-    for statement in ("TABLE fence.oplog_metadata", "SELECT fence.oplog_keys('n')", "SELECT fence.fence_purge('n', 0)",
-                      "SELECT fence.fence_namespace_set('n', 'required', shard_space => 'space')"):
+    for statement in ("TABLE fence.oplog_metadata", "SELECT fence.oplog_keys('n')", "SELECT fence.fence_purge('n', 0)"):
         with pytest.raises(psycopg.Error, match="cannot read keys from all nodes"):
             cluster.at_key().execute(statement)
     with pytest.raises(psycopg.Error, match="cannot sweep"):
         cluster.at_key().execute("SELECT fence.fence_sweep('n', 0, NULL)")
+
+
+def test_no_node_binds_a_namespace_to_a_shard_space(cluster):
+    def on_all_nodes(call):
+        return cluster.ask("SELECT array_agg(success) FROM run_command_on_all_nodes(%s)", f"SELECT fence.{call}")
+
+    cluster.claim(1)
+    assert on_all_nodes("shard_space_create('space', 4)") == [True] * 3
+    assert on_all_nodes("fence_namespace_set('n', 'required', shard_space => 'space')") == [False] * 3
 
 
 def test_guards_stand_on_the_shards(cluster):
@@ -94,14 +100,21 @@ def test_rights_are_given_on_all_nodes(cluster):
     assert outcome(cluster.append, 1, 2, by=app) == "42501"
 
 
-@pytest.mark.parametrize("setting", ["fence_namespace_set('n', 'optional')", "fence_grant_reader('postgres')"])
-@pytest.mark.expects_in_log("applies only to the current node")
-def test_setting_on_one_node_alone_is_warned_of(cluster, setting):
-    warnings = []
-    cluster.observer.add_notice_handler(lambda notice: warnings.append(notice.message_primary))
-    assert cluster.ask(f"SELECT bool_and(success) FROM run_command_on_all_nodes($$SELECT fence.{setting}$$)")
-    cluster.ask(f"SELECT fence.{setting}")
-    assert warnings == ["this change applies only to the current node, although the keys are distributed"]
+@pytest.mark.parametrize("setting", [
+    "fence_namespace_set('n', 'optional')", "fence_policy_set('local')", "fence_grant_reader('lessee')",
+    "fence_grant_writer('lessee', 'm')", "fence_revoke_writer('lessee')", "fence_revoke_reader('lessee')"])
+def test_setting_on_one_node_alone_is_refused(cluster, setting):
+    def answers(query):
+        return cluster.observer.execute("SELECT DISTINCT success, result FROM run_command_on_all_nodes(%s)", [query]).fetchall()
+
+    settings = "SELECT ARRAY(SELECT g::text FROM fence.fence_grants AS g UNION ALL SELECT n::text FROM fence.fence_namespaces AS n)"
+    cluster.grant("n")
+    before = answers(settings)
+    for node in cluster.observer, cluster.at_key():
+        assert outcome(node.execute, f"SELECT fence.{setting}") == "ZF012"
+    assert answers(settings) == before
+    assert answers(f"SELECT fence.{setting}") == [(True, "")]
+    assert len(answers(settings)) == 1
 
 
 def test_doctor_and_verify_find_nothing_but_what_is_there(fresh):

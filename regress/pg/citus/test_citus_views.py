@@ -69,7 +69,6 @@ def test_answers_are_those_of_one_server(cluster: Cluster) -> None:
         assert answers(cluster.observer) == expected
 
 
-@pytest.mark.expects_in_log("applies only to the current node")
 def test_role_sees_its_namespaces_on_each_node(cluster: Cluster) -> None:
     fill(cluster)
     cluster.grant("n")
@@ -81,7 +80,8 @@ def test_role_sees_its_namespaces_on_each_node(cluster: Cluster) -> None:
         assert outcome(session.execute, f"SELECT * FROM fence.{call}") == "42501"
     assert session.execute("SELECT DISTINCT writer = fence.fence_fingerprint(%s) FROM"
                            " fence.oplog_metadata", [owner(1)]).fetchall() == [(True,)]
-    cluster.workers[0].sql("SELECT fence.fence_revoke_writer('lessee')")
+    cluster.ask("SELECT count(*) FROM run_command_on_workers(%s)",
+                "SELECT fence.fence_revoke_writer('lessee')")
     with pytest.raises(psycopg.Error, match=f"{cluster.workers[0].folder}.*permission denied"):
         session.execute("TABLE fence.oplog_status")
 
