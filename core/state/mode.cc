@@ -26,7 +26,7 @@ const Reason no_shard_space = {
     "create it with shard_space_create, or check the name, which is compared byte by byte"};
 const Reason unfenced_in_space = {Code::configuration,
                                   "cannot bind %N to a shard space in mode unfenced",
-                                  "use mode required or optional"};
+                                  "use mode required or optional, or pass NULL as shard_space"};
 const Reason space_in_use = {
     Code::configuration,
     "cannot change the shard space of %N while one of its tables is protected by 'shard' or 'any'",

@@ -227,6 +227,7 @@ namespace {
 struct WantedRule {
   NamespaceRule rule;
   std::string_view space;
+  bool keeps_space = false;
 };
 
 WantedRule read_rule(const Arguments& arguments) {
@@ -238,14 +239,18 @@ WantedRule read_rule(const Arguments& arguments) {
     arguments.refuse(reasons::bad_identical_repeat);
   }
   wanted.rule.identical_repeat = DatumGetBool(arguments.datum(2));
-  if (!arguments.is_null(3)) {
+  wanted.keeps_space = !arguments.is_null(3) && bytes_of(arguments.datum(3)).empty();
+  if (!arguments.is_null(3) && !wanted.keeps_space) {
     wanted.space = arguments.name(3, reasons::bad_space);
     wanted.rule.in_space = true;
   }
-  if (wanted.rule.in_space && wanted.rule.mode == Mode::unfenced) {
+  return wanted;
+}
+
+void check_mode_fits(const Arguments& arguments, const WantedRule& wanted) {
+  if (!wanted.space.empty() && wanted.rule.mode == Mode::unfenced) {
     arguments.refuse(reasons::unfenced_in_space);
   }
-  return wanted;
 }
 
 // Nobody claims, or protects a table, while this is held.
@@ -270,6 +275,7 @@ FENCE_FUNCTION(fence_pg_namespace_set) {
   RecordName name;
   name.ns = arguments.ns();
   WantedRule wanted = read_rule(arguments);
+  check_mode_fits(arguments, wanted);
   check_may_administer();
   check_alone(name);
   check_home(name.ns);
@@ -284,10 +290,14 @@ FENCE_FUNCTION(fence_pg_namespace_set) {
     lock_shared_key_for_claim(space_name(wanted.space));
     lock_domain_for_claim();
   }
-  if (shard_space_of(name.ns) != wanted.space) {
+  if (!wanted.keeps_space && shard_space_of(name.ns) != wanted.space) {
     hold_table_for(relations().protected_table.table, ShareLock, settings.commit_wait);
   }
   lock_namespace_rules();
+  if (wanted.keeps_space) {
+    wanted.space = shard_space_of(name.ns);
+    check_mode_fits(arguments, wanted);
+  }
   bind(name, wanted);
   wanted.rule.floor = namespace_rule(name.ns).floor;
   write_namespace_rule(name.ns, wanted.rule, wanted.space);

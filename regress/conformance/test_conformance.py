@@ -35,12 +35,14 @@ NEEDS_EXTENSION = {
     "shards_arguments": "shards",
     "shards_assert": "shards",
     "shards_claims": "shards",
+    "shards_kept": "shards",
     "shards_types": "shards",
     "sweep_extension": "modes, shards, and ZF012 for fence_sweep inside a block",
     "transaction_doomed": "ZF009: a refusal that a savepoint swallows does not prevent the commit",
 }
 # The files that need ALTER EXTENSION fence UPDATE, each with what the last release's schema lacks.
 NEEDS_UPDATE = {
+    "shards_kept": "the default of shard_space",
     "trimmed": "oplog_trimmed",
 }
 EXCLUDED = {"sql": NEEDS_EXTENSION, "sql_pinned": NEEDS_EXTENSION, "not_upgraded": NEEDS_UPDATE}

@@ -45,7 +45,7 @@ class OnSqlite(sqlite_stage.Stage):
                     program.thaw()
 
     def unbind(self):
-        self.ask("SELECT fence_namespace_set('messages', 'required')")
+        self.ask("SELECT fence_namespace_set('messages', 'required', false, NULL)")
 
     def environment(self):
         return {**os.environ, "FENCE_EXTENSION": self.extension}
@@ -73,7 +73,7 @@ class OnPostgresql(example_stage.Stage):
         """The right to the space came with the namespace: another one gives it now."""
         self.ask("SELECT fence_namespace_set('other', 'required', shard_space => 'workers')")
         self.ask("SELECT fence_grant_writer('message_worker', 'other')")
-        self.ask("SELECT fence_namespace_set('messages', 'required')")
+        self.ask("SELECT fence_namespace_set('messages', 'required', false, NULL)")
 
     def environment(self):
         environment = self.server.environment()

@@ -17,6 +17,7 @@ struct NamespaceCall {
   std::string_view ns;
   NamespaceRule rule;      // all but its floor
   std::string_view space;  // empty: none
+  bool keeps_space = false;
 };
 
 bool refuse(Failure* failure, const Reason& reason) noexcept {
@@ -42,7 +43,9 @@ bool read_call(int count, sqlite3_value** values, NamespaceCall* call, Failure* 
     }
     call->rule.identical_repeat = number == 1;
   }
-  if (count > 3 && sqlite3_value_type(values[3]) != SQLITE_NULL) {
+  call->keeps_space = count < 4 || (sqlite3_value_type(values[3]) == SQLITE_TEXT &&
+                                    sqlite3_value_bytes(values[3]) == 0);
+  if (!call->keeps_space && sqlite3_value_type(values[3]) != SQLITE_NULL) {
     if (!read_name(values[3], reasons::bad_space, &call->space, failure)) {
       return false;
     }
@@ -72,7 +75,11 @@ bool check_unused(Connection* connection, const NamespaceState& state, std::stri
 
 bool bind(Connection* connection, const NamespaceCall& call, NamespaceState* state,
           Failure* failure) noexcept {
-  if (call.space == state->space.name()) {
+  const std::string_view space = call.keeps_space ? state->space.name() : call.space;
+  if (!space.empty() && call.rule.mode == Mode::unfenced) {
+    return refuse(failure, reasons::unfenced_in_space);
+  }
+  if (space == state->space.name()) {
     return true;
   }
   if ((state->space.bound() && !check_unused(connection, *state, call.ns, failure)) ||
@@ -85,9 +92,6 @@ bool bind(Connection* connection, const NamespaceCall& call, NamespaceState* sta
 }
 
 bool set_namespace(Connection* connection, const NamespaceCall& call, Failure* failure) noexcept {
-  if (call.rule.in_space && call.rule.mode == Mode::unfenced) {
-    return refuse(failure, reasons::unfenced_in_space);
-  }
   const auto write = [&](WriteProgress*, Failure* refused) {
     NamespaceState state;
     if (!read_namespace(connection, call.ns, &state, refused) ||
@@ -95,9 +99,9 @@ bool set_namespace(Connection* connection, const NamespaceCall& call, Failure* f
         !bind(connection, call, &state, refused)) {
       return false;
     }
-    const int64_t floor = state.rule.floor;
-    state.rule = call.rule;
-    state.rule.floor = floor;
+    state.rule.mode = call.rule.mode;
+    state.rule.identical_repeat = call.rule.identical_repeat;
+    state.rule.in_space = state.space.bound();
     return store_namespace(connection, call.ns, &state, refused);
   };
   return run_alone(connection, write, failure);

@@ -13,7 +13,7 @@ SELECT fence_protect('job', 'n', '["id"]', NULL, 'delegation');
 SELECT fence_protect('job', 'n', '["id"]', NULL, 'shard');
 SELECT relation, namespace, key_columns, key, by FROM fence_protected;
 -- And as long as it is, the namespace stays bound to that space.
-SELECT fence_namespace_set('n', 'required');
+SELECT fence_namespace_set('n', 'required', false, NULL);
 SELECT fence_namespace_set('n', 'required', false, 'other');
 SELECT fence_namespace_set('n', 'optional', true, 's');
 SELECT fence_namespace_set('n', 'required', false, 's');
@@ -200,11 +200,11 @@ SELECT task, state FROM lead;
 
 -- A table protected anew by another authority, and the namespace unbound when none needs it.
 SELECT fence_protect('job', 'n', '["id"]');
-SELECT fence_namespace_set('n', 'required');
+SELECT fence_namespace_set('n', 'required', false, NULL);
 SELECT fence_unprotect('lead');
-SELECT fence_namespace_set('n', 'required');
+SELECT fence_namespace_set('n', 'required', false, NULL);
 SELECT fence_unprotect('either');
-SELECT fence_namespace_set('n', 'required');
+SELECT fence_namespace_set('n', 'required', false, NULL);
 SELECT namespace, shard_space FROM fence_namespaces;
 SELECT relation, by FROM fence_protected ORDER BY CAST(relation AS TEXT);
 BEGIN;

@@ -5,11 +5,11 @@ SELECT shard_of('s', 'e'), shard_of('s', 'a'), shard_of('s', 'c'), shard_of('s',
 
 -- Binding.
 SELECT fence_namespace_set('n', 'required', false, 'nowhere');
-SELECT fence_namespace_set('n', 'required', false, '');
 SELECT fence_namespace_set('n', 'unfenced', false, 's');
 SELECT count(*) FROM fence_namespaces;
 SELECT fence_namespace_set('n', 'required', false, 's');
 SELECT fence_namespace_set('n', 'required', false, 's');
+SELECT fence_namespace_set('n', 'required', false, '');
 SELECT namespace, mode, identical_repeat, shard_space FROM fence_namespaces;
 
 -- Nobody owns a shard yet.
@@ -84,7 +84,7 @@ SELECT oplog_metadata_upsert('n', 'a', 7, :w3);
 
 -- Unbound, a key is claimed as ever. Other namespaces never knew of the space.
 SELECT oplog_metadata_upsert('m', 'a', 100, :w5);
-SELECT fence_namespace_set('n', 'required');
+SELECT fence_namespace_set('n', 'required', false, NULL);
 SELECT namespace, mode, shard_space FROM fence_namespaces WHERE namespace = 'n';
 SELECT oplog_metadata_upsert('n', 'a', 50, :w5);
 SELECT oplog_metadata_upsert('n', 'e', 3, :w5);

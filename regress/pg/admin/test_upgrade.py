@@ -287,7 +287,9 @@ def test_every_function_and_column_of_the_last_release_is_still_there(shared):
         " pg_get_function_result(oid)) FROM pg_proc WHERE pronamespace = 'fence'::regnamespace"
         " UNION SELECT concat_ws(' ', table_name, ordinal_position, column_name, data_type)"
         " FROM information_schema.columns WHERE table_schema = 'fence'")
-    released = set(shared.sql(interface).splitlines())
+    # 0.11.0 changes this default.
+    changed = "shard_space text DEFAULT NULL", "shard_space text DEFAULT ''"
+    released = set(shared.sql(interface).replace(*changed).splitlines())
     assert len(released) > 100
     assert released - set(shared.sql(interface, create(shared, "today")).splitlines()) == set()
 

@@ -173,13 +173,27 @@ def test_a_namespace_is_bound_behind_a_table_that_is_being_protected_by_shard(sc
     migration.execute("BEGIN")
     migration.execute("SELECT fence.fence_protect('migrated', %s, '[\"id\"]', by => 'shard')", [space.name])
     administrator = scene.connect("administrator")
-    unbinding = Background(lambda: administrator.execute("SELECT fence.fence_namespace_set(%s, 'required')", [space.name]))
+    unbinding = Background(lambda: administrator.execute("SELECT fence.fence_namespace_set(%s, 'required', false, NULL)", [space.name]))
     wait_until(scene.waiting)
     writer, epoch = space.register()
     waits = [administrator.info.backend_pid]
     assert scene.without_waiting(scene.ask, space.claim_sql("b", epoch, writer), besides=waits) is None
     migration.execute("COMMIT")
     assert unbinding.get() == "ZF012"
+
+
+def test_a_change_of_mode_keeps_a_binding_that_was_made_while_it_waited(scene, space):
+    call = f"fence.fence_namespace_set('{space.name}'"
+    scene.ask("SELECT pg_advisory_lock(1)")
+    binding = Background(scene.connect().execute, f"""DO $$ BEGIN
+        PERFORM {call}, 'required', false, '{space.name}'); PERFORM pg_advisory_xact_lock(1); END $$""")
+    wait_until(scene.waiting)
+    change = Background(scene.connect().execute, f"SELECT {call}, 'optional')")
+    wait_until(lambda: len(scene.waiting()) == 2)
+    scene.ask("SELECT pg_advisory_unlock(1)")
+    assert (binding.get().statusmessage, change.get().statusmessage) == ("DO", "SELECT 1")
+    assert scene.ask("SELECT ARRAY[mode, shard_space] FROM fence.fence_namespaces"
+                     " WHERE namespace = %s", space.name) == ["optional", space.name]
 
 
 def test_drain_does_not_wait_for_the_owners_own_shards(scene, space):

@@ -9,7 +9,7 @@ setup
   SELECT count(fence.oplog_metadata_upsert('n', k, 1, owner(1))) FROM (SELECT 'k' UNION SELECT generate_series(1, 70)::text) AS keys(k);
 }
 setup { SELECT fence.shard_space_create('space', 1) IS NULL AS no_space; }
-teardown { DO $$ BEGIN PERFORM fence.fence_namespace_set('n', 'required'); END $$; }
+teardown { DO $$ BEGIN PERFORM fence.fence_namespace_set('n', 'required', false, NULL); END $$; }
 
 session o
 setup { SET fence.evict_after = '1h'; SET lock_timeout = '20s'; }

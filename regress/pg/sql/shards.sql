@@ -152,7 +152,7 @@ WHERE concat(e, s, p) ~* '(e1e1e1e1|a1a1a1a1)-?0000';
 
 DROP FUNCTION public.leak(text);
 SELECT fence_revoke_writer('shards_bound'), fence_revoke_writer('shards_other'), fence_revoke_writer('shards_all'), fence_revoke_reader('shards_reader');
-SELECT fence_namespace_set('shards_ns', 'required');
+SELECT fence_namespace_set('shards_ns', 'required', false, NULL);
 DROP ROLE shards_bound, shards_other, shards_all, shards_reader, shards_nobody;
 DROP VIEW public.owners;
 DROP FUNCTION public.shown(jsonb);

@@ -149,7 +149,7 @@ def test_space_closes_with_the_namespace_that_opened_it(home):
     home.ask("SELECT fence.shard_space_create('s', 1)")
     home.ask("SELECT fence.fence_namespace_set('jobs', 'required', false, 's')")
     assert home.ask("SELECT fence.shard_of('s', 'k')", by=writer) == 0
-    home.ask("SELECT fence.fence_namespace_set('jobs', 'required')")
+    home.ask("SELECT fence.fence_namespace_set('jobs', 'required', false, NULL)")
     assert outcome(home.ask, "SELECT fence.shard_of('s', 'k')", by=writer) == "42501"
 
 

@@ -145,7 +145,7 @@ TEST_F(AssertedDelegations, need_no_mode_and_no_shards_of_the_namespace) {
   ASSERT_OK(db,
             "SELECT shard_space_create('fleet', 1);"
             "SELECT fence_namespace_set('s', 'required', 0, 'fleet');"
-            "SELECT fence_namespace_set('s', 'unfenced')");
+            "SELECT fence_namespace_set('s', 'unfenced', 0, NULL)");
   EXPECT_OK(db, "BEGIN;" + assert_lock('a', held_by) + ";" + write + "; COMMIT");
   EXPECT_EQ(db.value("SELECT count(*) FROM fence_doctor WHERE object = 'table t'"), "0");
 }

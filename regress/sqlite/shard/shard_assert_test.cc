@@ -58,8 +58,8 @@ TEST_F(ShardAssertion, the_repair_of_a_mode_keeps_the_namespace_bound) {
 
 // A namespace is bound without a change of the schema: each transaction looks anew.
 TEST_F(ShardAssertion, by_any_counts_from_the_binding_on) {
-  ASSERT_OK(db,
-            protect("epoch") + ";SELECT fence_namespace_set('n', 'required');" + protect("any"));
+  ASSERT_OK(db, protect("epoch") + ";SELECT fence_namespace_set('n', 'required', 0, NULL);" +
+                    protect("any"));
   Database other(path, Setup::loaded);
   ASSERT_OK(db, "BEGIN;" + assert_shard(3));
   EXPECT_REFUSED(db, set(3), "ZF005", auth);

@@ -1,9 +1,9 @@
 -- What administrators do: the owner of Fence, superusers, and whom they grant EXECUTE.
 
-CREATE FUNCTION fence.fence_namespace_set(namespace text, mode text, identical_repeat boolean DEFAULT false, shard_space text DEFAULT NULL)
+CREATE FUNCTION fence.fence_namespace_set(namespace text, mode text, identical_repeat boolean DEFAULT false, shard_space text DEFAULT '')
 RETURNS void LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_namespace_set';
 COMMENT ON FUNCTION fence.fence_namespace_set(text, text, boolean, text) IS
-'Sets whether writes to a namespace need an epoch (mode required, the default), must have none (unfenced) or may have one (optional); with identical_repeat, the same payload at the same idx counts as a retry under any epoch. With a shard_space, a key can be claimed only by its shard''s owner, at the shard''s epoch. For administrators, outside a transaction block; open transactions that wrote under another mode fail at commit with ZF012.';
+'Sets whether writes to a namespace need an epoch (mode required, the default), must have none (unfenced) or may have one (optional); with identical_repeat, the same payload at the same idx counts as a retry under any epoch. With a shard_space, a key can be claimed only by its shard''s owner, at the shard''s epoch; NULL unbinds the namespace, and the default keeps its shard space. For administrators, outside a transaction block; open transactions that wrote under another mode fail at commit with ZF012.';
 
 CREATE FUNCTION fence.fence_purge(namespace text, older_than_ms bigint)
 RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_purge';

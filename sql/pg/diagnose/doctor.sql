@@ -104,7 +104,7 @@ BEGIN ATOMIC
   SELECT 'space_missing', format('namespace %s', n.namespace), n.shard_space,
     coalesce((SELECT string_agg(fence_internal.protect_call(p.relation, authority => 'epoch'), '; ') FROM fence_internal.protected AS p
       WHERE p.namespace = n.namespace AND p.authority IN ('shard', 'any')) || '; ', '')
-    || format('SELECT fence.fence_namespace_set(%L, %L, %s)', n.namespace, n.mode, n.identical_repeat::text)
+    || format('SELECT fence.fence_namespace_set(%L, %L, %s, NULL)', n.namespace, n.mode, n.identical_repeat::text)
   FROM fence_internal.namespace AS n
   WHERE NOT EXISTS (SELECT FROM fence_internal.shard_space AS s WHERE s.space = n.shard_space) AND n.shard_space IS NOT NULL
   UNION ALL
