@@ -124,6 +124,18 @@ inline const volatile PgBackendStatus* all_statuses() {
   return MyBEEntry - session_number(own_transaction()) + (PG_VERSION_NUM < 170000 ? 1 : 0);
 }
 
+// When the WAL writer started, or 0 if none runs. The slots of the auxiliary processes follow those
+// of the sessions. The server's own accessors would freeze pg_stat_activity for the transaction.
+inline TimestampTz wal_writer_start() {
+  for (int i = 0; i < NUM_AUXILIARY_PROCS; ++i) {
+    const volatile PgBackendStatus& status = all_statuses()[MaxBackends + i];
+    if (status.st_procpid != 0 && status.st_backendType == B_WAL_WRITER) {
+      return status.st_proc_start_timestamp;
+    }
+  }
+  return 0;
+}
+
 inline LocalTransactionId transaction_of(const PGPROC* process) {
 #if PG_VERSION_NUM >= 170000
   return process->vxid.lxid;

@@ -2,10 +2,13 @@
 
 #include "core/hash/siphash.h"
 #include "pg_ext/base/clock.h"
+#include "pg_ext/base/compat.h"
 #include "pg_ext/base/control_file.h"
 #include "pg_ext/call/failure.h"
 #include "pg_ext/lock/key_lock.h"
 #include "pg_ext/state/life.h"
+#include "pg_ext/state/lineage.h"
+#include "pg_ext/state/term_store.h"
 #include "pg_ext/table/owner_rights.h"
 
 extern "C" {
@@ -47,6 +50,19 @@ int64_t find_note() {
   return note == note_of(note) || note == note_of(note, earlier_server_mark()) ? note : 0;
 }
 
+// For how long leases could have been renewed since the event that removed the note. The WAL writer
+// starts when recovery ends, which may be long after the server's start. An adoption restarts no
+// process, but stores its time.
+int64_t open_for_ms() {
+  const TimestampTz started = compat::wal_writer_start();
+  int64_t open_us = started == 0 ? 0 : GetCurrentTimestamp() - started;
+  const Term term = access_term(whereabouts().lineage.generation, TermAccess::read);
+  if (term.cause == Term::Cause::adoption) {
+    open_us = Min(open_us, wall_clock_us() - term.began_us);
+  }
+  return Max(open_us, 0) / 1000;
+}
+
 }  // namespace
 
 int64_t noted_start_ms() { return find_note() & time_mask; }
@@ -74,9 +90,13 @@ LeaseClock find_lease_clock() {
 
 LeaseClock try_begin_lease_clock() {
   const LeaseClock found = find_lease_clock();
-  // Every transaction that began on a standby is read-only.
-  if (found.run != 0 || XactReadOnly || IsInParallelMode() || !can_be_trusted() ||
-      !try_lock_life()) {
+  if (found.run != 0 || RecoveryInProgress() || !can_be_trusted()) {
+    return found;
+  }
+  if (XactReadOnly || IsInParallelMode()) {
+    return {0, found.now_ms - open_for_ms(), found.now_ms};
+  }
+  if (!try_lock_life()) {
     return found;
   }
   note_start();

@@ -14,7 +14,8 @@ LeaseClock begin_lease_clock();
 // Changes nothing: if nobody has noted the start yet, it is now.
 LeaseClock find_lease_clock();
 // For views, so that leases run out although nobody writes. It notes the start only if that needs
-// no wait and raises no error.
+// no wait and raises no error. A query that cannot write estimates it by the wall clock, so no call
+// may decide by this.
 LeaseClock try_begin_lease_clock();
 
 // When the clock started (see clock.h), or 0 if that is not noted.

@@ -1,5 +1,6 @@
 """Leases on keys, as far as they involve several sessions or the server. One session's view of
 them is in conformance/."""
+import time
 from pathlib import Path
 
 import pytest
@@ -238,3 +239,20 @@ def test_a_restored_database_waits_the_lease_out(own_server):
         restored.execute("SELECT fence.fence_adopt()")
         assert epoch_after_full_lease(scene, restored) > 2
         assert acquire(led, restored, call="try_fence_acquire")["label"] == "host:1"
+
+
+@pytest.mark.parametrize("restart", ["crash", "adoption"])
+def test_a_read_only_monitor_sees_a_restarted_lease_run_out(own_server, restart):
+    dead, live = Scene(own_server), Scene(own_server)
+    acquire(dead, lease_ms=100)
+    acquire(live)
+    wait_until(lambda: lease(dead, "epoch") is None)
+    began = time.monotonic()
+    if restart == "crash":
+        crash(own_server)
+    else:
+        own_server.sql("SELECT fence.fence_declare_restore()")
+    monitor = dead.connect(options="-c default_transaction_read_only=on")
+    wait_until(lambda: lease(dead, "epoch", by=monitor) is None)
+    counted_ms = HOUR - lease(live, "remaining_ms", by=monitor)
+    assert 100 <= counted_ms <= (time.monotonic() - began) * 1000 + 1

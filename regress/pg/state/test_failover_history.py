@@ -177,10 +177,8 @@ def test_the_sql_edition_counts_from_the_earliest_sign_of_the_promotion(aged, he
 @pytest.mark.parametrize("kind", [Server])
 def test_a_view_starts_the_lease_clock_where_it_need_not_wait_or_fail(heir):
     def runs():
-        with db.transaction():
-            db.execute("SET TRANSACTION READ ONLY")
-            let_pass(2)
-            return left_ms(db, "0") < HOUR
+        """Whether the start is noted. A restore leaves 1."""
+        return db.execute("SELECT last_value > 1 FROM fence_internal.life_began").fetchone()[0]
 
     def name_standby(name):
         admin.execute(f"ALTER SYSTEM SET synchronous_standby_names = '{name}'")
@@ -190,6 +188,9 @@ def test_a_view_starts_the_lease_clock_where_it_need_not_wait_or_fail(heir):
     with db, admin, other:
         assert left_ms(db, "0") == HOUR
         heir.promote()
+        with db.transaction():
+            db.execute("SET TRANSACTION READ ONLY")
+            wait_until(lambda: left_ms(db, "0") < HOUR)
         assert not runs()
         for view in ("fence_leases", "fence_candidates", "fence_candidates WHERE key = '0'",
                      "fence_history"):
