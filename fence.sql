@@ -260,12 +260,6 @@ IF old_version < '{0,2,0}' THEN
 CREATE TABLE fence_internal.access(role regrole NOT NULL, namespace text COLLATE "C",
   may_write boolean NOT NULL, id uuid NOT NULL DEFAULT gen_random_uuid() PRIMARY KEY);
 CREATE INDEX access_namespace ON fence_internal.access(coalesce(namespace, ''));
-
--- The namespaces that current_user may read, with '' for all, as in the index of the grants.
-CREATE OR REPLACE VIEW fence_internal.readable AS
-SELECT coalesce(a.namespace, '') AS namespace FROM fence_internal.access AS a
-WHERE pg_has_role(a.role, 'USAGE')
-UNION ALL SELECT '' WHERE has_table_privilege('fence_internal.record'::regclass, 'SELECT');
 END IF;
 
 -- A trim that this transaction has not yet committed. A view cannot read an unlogged table on a
@@ -702,6 +696,35 @@ BEGIN
     PERFORM fence_internal.admit(ROW(ns, NULL, NULL, NULL), 'read');
   END IF;
 END $$;
+
+-- Raises 42501 if the role may read no namespace, because a monitor would take an empty view for
+-- good news. Otherwise it returns false.
+-- [PUBLIC may execute] It tells a role only about itself.
+CREATE OR REPLACE FUNCTION fence_internal.refuse_stranger(reader fence_internal.invoker)
+RETURNS boolean STABLE PARALLEL SAFE SECURITY DEFINER LANGUAGE plpgsql AS $$
+BEGIN
+  IF NOT has_table_privilege(reader, 'fence_internal.record'::regclass, 'SELECT')
+    AND NOT EXISTS (SELECT FROM fence_internal.access WHERE pg_has_role(reader, role, 'USAGE'))
+  THEN
+    RAISE insufficient_privilege
+      USING MESSAGE = format('permission denied for Fence''s views: role "%s" may read no'
+          ' namespace', fence_internal.plain(reader, 64)),
+      HINT = 'ask the installer to call fence_grant_reader or fence_grant_writer';
+  END IF;
+  RETURN false;
+END $$;
+
+IF old_version < '{0,11,0}' THEN
+-- The namespaces that current_user may read, with '' for all, as in the index of the grants.
+--
+-- The last branch has no row. A search for '' leaves it out, so a view reaches it only when it is
+-- about to hide a row, and a tenant's query for its own rows does not read all the grants.
+CREATE OR REPLACE VIEW fence_internal.readable AS
+SELECT coalesce(a.namespace, '') AS namespace FROM fence_internal.access AS a
+WHERE pg_has_role(a.role, 'USAGE')
+UNION ALL SELECT '' WHERE has_table_privilege('fence_internal.record'::regclass, 'SELECT')
+UNION ALL SELECT '-' WHERE (SELECT fence_internal.refuse_stranger(current_user));
+END IF;
 -- Restores and promotions. A claim is valid only at the site where it was made, which is a database
 -- and a WAL timeline. What the server refuses to tell counts as 0, and fence_doctor reports it.
 --
@@ -8150,6 +8173,7 @@ RETURNS TABLE(privilege text, object text) STABLE LANGUAGE sql AS $$
     'fence_internal.try_acquire(fence_internal.invoker, text, text, bigint, bigint, timestamptz,'
       ' bigint)',
     'fence_internal.try_acquire_as_caller(text, text, bigint, bigint, timestamptz)',
+    'fence_internal.refuse_stranger(fence_internal.invoker)',
     'fence_internal.run_campaign(fence_internal.invoker, text, text, text, bigint, text, boolean)',
     'fence_internal.depose(fence_internal.invoker, text, text, bigint, timestamptz, bigint)',
     'fence_internal.keys_listed()',
@@ -9872,7 +9896,7 @@ $$;
 CREATE OR REPLACE FUNCTION fence.fence_distribute() RETURNS void
 LANGUAGE sql AS $$SELECT fence_internal.lacks('fence_distribute')::text::void$$;
 CREATE OR REPLACE FUNCTION fence.fence_namespace_set(namespace text, mode text,
-  identical_repeat boolean DEFAULT false, shard_space text DEFAULT NULL)
+  identical_repeat boolean DEFAULT false, shard_space text DEFAULT '')
 RETURNS void
 LANGUAGE sql AS $$SELECT fence_internal.lacks('fence_namespace_set')::text::void$$;
 CREATE OR REPLACE FUNCTION fence.fence_reset(namespace text, key text, epoch bigint)

@@ -55,6 +55,7 @@ enum class Layer {
   domain_lock,         // PostgreSQL: a claim and a commit of very many keys wait for each other
   sees_committed,      // PostgreSQL: the record is read as it is, not as the snapshot has it
   access_check,        // PostgreSQL: a role writes to the namespaces that it was given only
+  reader_check,        // PostgreSQL: a view refuses a role that may read no namespace
   all_nodes,           // Citus: a grant, mode or policy is not set on one node alone
   always_trigger,      // PostgreSQL: session_replication_role does not switch the guards off
   nothing_public,      // PostgreSQL: PUBLIC may call nothing

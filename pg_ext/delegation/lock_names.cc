@@ -126,6 +126,7 @@ class Search {
 
 // (hashes, of_delegations) -> (hash, namespace, key, space, shard, owner_hash)
 FENCE_FUNCTION(fence_pg_lock_names) {
+  check_may_read_any();
   Search search(fcinfo);
   if (!PG_GETARG_BOOL(1)) {
     search.find_keys();

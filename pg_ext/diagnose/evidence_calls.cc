@@ -60,6 +60,7 @@ void put_evidence(const Evidence& one, const ReturnSetInfo* result) {
 // () -> (number, at, pid, role, application_name, code, namespace, key, asserted_epoch,
 // asserted_writer, stored_epoch, stored_writer), of the namespaces that the caller may read
 FENCE_FUNCTION(fence_pg_refusals) {
+  check_may_read_any();
   const ReturnSetInfo* result = begin_rows(fcinfo);
   bool unusable = false;
   EvidenceFile* file = find_evidence_file(&unusable);

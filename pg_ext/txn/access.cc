@@ -11,6 +11,7 @@
 
 extern "C" {
 #include "access/xlog.h"
+#include "catalog/pg_authid.h"
 #include "tcop/utility.h"
 #include "utils/inval.h"
 }
@@ -19,7 +20,8 @@ namespace fence {
 
 namespace {
 
-enum class Right : unsigned char { read, write };
+// read_any: to read at least one namespace, whichever it is.
+enum class Right : unsigned char { read, write, read_any };
 
 // The columns of fence_internal.access, in its order (sql/pg/state/tables.sql).
 enum Column { column_role, column_namespace, column_may_write, column_count };
@@ -30,7 +32,7 @@ bool gives(TupleTableSlot* row, Oid role, std::string_view ns, Right right) {
   if (right == Right::write && !DatumGetBool(row->tts_values[column_may_write])) {
     return false;
   }
-  if (!row->tts_isnull[column_namespace]) {
+  if (right != Right::read_any && !row->tts_isnull[column_namespace]) {
     const auto* packed = DatumGetTextPP(row->tts_values[column_namespace]);
     if (ns !=
         std::string_view(VARDATA_ANY(packed), static_cast<size_t>(VARSIZE_ANY_EXHDR(packed)))) {
@@ -51,7 +53,13 @@ bool has_grant(IndexScan* scan, Oid role, std::string_view ns, Right right) {
 }
 
 bool is_granted(Oid role, std::string_view ns, Right right) {
+  if (right != Right::write && has_privs_of_role(role, ROLE_PG_READ_ALL_DATA)) {
+    return true;
+  }
   IndexScan named(relations().access, &OwnTable::second);
+  if (right == Right::read_any) {
+    return has_grant(&named, role, ns, right);
+  }
   named.equal(ns);
   const bool found = has_grant(&named, role, ns, right);
   named.forget_keys();  // a view asks about any number of namespaces in one memory context
@@ -144,8 +152,19 @@ void check_may_read(std::string_view ns) {
   }
 }
 
+void check_may_read_any() {
+  if (!may({}, Right::read_any) && layer(Layer::reader_check)) {
+    ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+                    errmsg("permission denied for Fence's views: role %s may read no namespace",
+                           quoted_for_client(GetUserNameFromId(GetUserId(), false))),
+                    errhint("Ask an administrator to call fence_grant_reader or "
+                            "fence_grant_writer.")));
+  }
+}
+
 // Of what a view shows: NULL is nobody's.
 FENCE_FUNCTION(fence_pg_may_read) {
+  check_may_read_any();
   PG_RETURN_BOOL(!PG_ARGISNULL(0) && may_read(bytes_of(PG_GETARG_DATUM(0))));
 }
 

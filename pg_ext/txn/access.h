@@ -9,6 +9,7 @@ namespace fence {
 
 // May the current role read, or write, the logs of the namespace? Superusers and the
 // owner of Fence's tables may; others as fence_grant_writer and fence_grant_reader say.
+// Members of pg_read_all_data may read, because they can read those tables anyway.
 bool may_read(std::string_view ns);
 bool may_write(std::string_view ns);
 // The same for the role that logged in, or that SET ROLE chose.
@@ -24,6 +25,9 @@ void check_rights_to_write(std::string_view ns);
 void check_can_write();
 // The same for reading.
 void check_may_read(std::string_view ns);
+// For views: 42501 if the role may read no namespace, because a monitor would take an empty view
+// for good news.
+void check_may_read_any();
 
 // ZF007 where nothing may be written. It dooms the transaction.
 void check_home_for_write(std::string_view ns);

@@ -7,6 +7,7 @@
 #include "pg_ext/base/compat.h"
 #include "pg_ext/call/arguments.h"
 #include "pg_ext/table/node_rows.h"
+#include "pg_ext/txn/access.h"
 #include "pg_ext/view/scan.h"
 
 extern "C" {
@@ -122,6 +123,7 @@ TupleTableSlot* next_row(ForeignScanState* node) {
     row.stored = reader->scan.next();
     MemoryContextSwitchTo(context->ecxt_per_tuple_memory);
     if (row.stored == nullptr) {
+      check_may_read_any();  // Only at the end, because a cursor can outlive a privilege.
       const bool asks = reader->scan.other_nodes() != NIL && view.on_other_nodes != nullptr;
       return asks ? next_row_of_other_nodes(node, reader) : slot;
     }

@@ -134,9 +134,9 @@ def test_the_role_has_no_privilege_that_changes_fences_tables(scene):
         ORDER BY 1""").fetchall() == [(name,) for name in (
             "acquire check_row depose evict_others finish_takeover is_superseded list_exemptions"
             " list_keys lock_for_transaction may_replicate not_in_future once own_protection"
-            " owned_columns passes pending_trim read_keys read_log read_trimmed renew renew_many"
-            " require_protection run_campaign site_of_primary try_acquire try_for_transaction"
-            " update_list update_mode").split()]
+            " owned_columns passes pending_trim read_keys read_log read_trimmed refuse_stranger"
+            " renew renew_many require_protection run_campaign site_of_primary try_acquire"
+            " try_for_transaction update_list update_mode").split()]
     for call in "register('job')", "store_mode('job', 'warn')", "own_protection('job')", \
             "declare_settings('job', 'n', '{}', 'anyone')":
         assert scene.run(scene.observer, "SELECT fence_internal." + call) == "42501", call

@@ -108,7 +108,8 @@ def test_an_upgraded_database_equals_a_new_one_and_its_owners_go_on(old, user, n
 @from_the_last
 def test_an_upgrade_does_not_wait_for_an_owners_open_transaction(old):
     with old.connect(APP) as paused:
-        paused.execute("BEGIN; TABLE oplog_status; TABLE job;" + append("leased", 8, A, 1))
+        paused.execute("BEGIN; SELECT oplog_read('orders', 'leased'); TABLE job;"
+                       + append("leased", 8, A, 1))
         assert paused.execute(acquire("leased")).fetchone()[0]["owned"] is False
         paused.execute(f"SELECT fence_renew('orders', 'leased', 8, '{A}'),"
                        " fence_evict('orders', 'leased', 8, %s)", [A])
@@ -130,16 +131,17 @@ def test_the_script_of_a_release_takes_this_one_for_later(empty, version):
 
 @pytest.mark.parametrize("version, replaced", [("0.5.0", ["fence_candidates"]), (release.LAST, [])])
 def test_an_upgrade_waits_only_for_readers_of_a_view_that_changes(sql_server, version, replaced):
-    with new_database(sql_server, version=version) as old, old.connect(INSTALLER) as reader:
-        views = old.rows(INSTALLER, "SELECT viewname FROM pg_views WHERE schemaname = 'fence'")
-        assert len(views) == 19
-        for name in replaced:
-            reader.execute(f"BEGIN; SELECT FROM {name}")
-            assert "lock timeout" in install(old, PGOPTIONS="-c lock_timeout=100ms")
-            reader.execute("ROLLBACK")
-        reader.execute("BEGIN;" + "".join(
-            f"SELECT FROM {name} LIMIT 0;" for name, in views if name not in replaced))
-        assert install(old, PGOPTIONS="-c lock_timeout=5s") == ""
+    """Every view of a namespace reads `readable`. With that one lock, no reader can deadlock."""
+    locked = """SELECT relname FROM pg_locks JOIN pg_class AS c ON c.oid = relation
+        WHERE pid = pg_backend_pid() AND mode = 'AccessExclusiveLock' AND relkind = 'v'
+          AND (relnamespace = 'fence'::regnamespace OR %s) ORDER BY 1"""
+    with new_database(sql_server, version=version) as old, old.connect(INSTALLER) as db:
+        db.execute("BEGIN; SELECT FROM oplog_status")
+        assert "lock timeout" in install(old, PGOPTIONS="-c lock_timeout=100ms")
+        db.execute(sql_server.script.read_text())
+        assert [name for name, in db.execute(locked, [False])] == replaced
+        if version == release.LAST:
+            assert db.execute(locked, [True]).fetchall() == [("readable",)]
 
 
 def test_an_upgrade_gives_public_its_whole_list_and_no_more(old):

@@ -48,6 +48,7 @@ LAYERS = {
     "key_hidden": {"RETURN CASE WHEN fence_internal.is_reader(fence_internal.caller(), ns) OR has":
                    "RETURN CASE WHEN true OR has"},
     "lock_inside": {"AND fence_internal.only_takes_keys(query)": "AND false"},
+    "reader_check": {"(SELECT fence_internal.refuse_stranger(current_user))": "false"},
     "release_asserts": {"PERFORM fence_internal.check_late_release(me, r);": "NULL;"},
     "resend_alone": {"PERFORM fence_internal.note_resend(me, idx);": "NULL;"},
     "finish_alone": {"PERFORM fence_internal.note_repeat(me, NULL)": "PERFORM"},

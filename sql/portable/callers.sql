@@ -116,3 +116,30 @@ BEGIN
     PERFORM fence_internal.admit(ROW(ns, NULL, NULL, NULL), 'read');
   END IF;
 END $$;
+
+-- Raises 42501 if the role may read no namespace, because a monitor would take an empty view for
+-- good news. Otherwise it returns false.
+-- [PUBLIC may execute] It tells a role only about itself.
+CREATE FUNCTION fence_internal.refuse_stranger(reader fence_internal.invoker)
+RETURNS boolean STABLE PARALLEL SAFE SECURITY DEFINER LANGUAGE plpgsql AS $$
+BEGIN
+  IF NOT has_table_privilege(reader, 'fence_internal.record'::regclass, 'SELECT')
+    AND NOT EXISTS (SELECT FROM fence_internal.access WHERE pg_has_role(reader, role, 'USAGE'))
+  THEN
+    RAISE insufficient_privilege
+      USING MESSAGE = format('permission denied for Fence''s views: role "%s" may read no'
+          ' namespace', fence_internal.plain(reader, @shown_name_bytes)),
+      HINT = 'ask the installer to call fence_grant_reader or fence_grant_writer';
+  END IF;
+  RETURN false;
+END $$;
+
+-- The namespaces that current_user may read, with '' for all, as in the index of the grants.
+--
+-- The last branch has no row. A search for '' leaves it out, so a view reaches it only when it is
+-- about to hide a row, and a tenant's query for its own rows does not read all the grants.
+CREATE VIEW fence_internal.readable AS
+SELECT coalesce(a.namespace, '') AS namespace FROM fence_internal.access AS a
+WHERE pg_has_role(a.role, 'USAGE')
+UNION ALL SELECT '' WHERE has_table_privilege('fence_internal.record'::regclass, 'SELECT')
+UNION ALL SELECT '-' WHERE (SELECT fence_internal.refuse_stranger(current_user));

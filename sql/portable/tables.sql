@@ -110,12 +110,6 @@ CREATE TABLE fence_internal.access(role regrole NOT NULL, namespace text COLLATE
   may_write boolean NOT NULL, id uuid NOT NULL DEFAULT gen_random_uuid() PRIMARY KEY);
 CREATE INDEX access_namespace ON fence_internal.access(coalesce(namespace, ''));
 
--- The namespaces that current_user may read, with '' for all, as in the index of the grants.
-CREATE VIEW fence_internal.readable AS
-SELECT coalesce(a.namespace, '') AS namespace FROM fence_internal.access AS a
-WHERE pg_has_role(a.role, 'USAGE')
-UNION ALL SELECT '' WHERE has_table_privilege('fence_internal.record'::regclass, 'SELECT');
-
 -- A trim that this transaction has not yet committed. A view cannot read an unlogged table on a
 -- standby.
 -- [PUBLIC may execute] It reads only this transaction's assertions.

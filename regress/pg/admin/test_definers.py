@@ -123,6 +123,7 @@ EDITIONS = {
         "ALTER TABLE filled SET UNLOGGED", "DROP TABLE filled"],
     "sql": ["INSERT INTO filled(id) VALUES ('k')", "SELECT fence_internal.not_in_future(now(), 0)",
             "SELECT fence_internal.site_of_primary()",
+            "SELECT fence_internal.refuse_stranger(current_user)",
             # The rest of a takeover, and of fence_evict.
             "BEGIN; SELECT fence.fence_acquire('n', 'e'); SELECT fence_internal.evict_as_caller("
             "ARRAY[ROW(ROW('n', 'e', NULL, NULL), NULL, NULL, 0, 0, 0)]"

@@ -13,11 +13,11 @@ SELECT fenced_append('cap', 'k', 7, :'w1', 1, 'one');
 SET ROLE capability_thief;
 \set VERBOSITY terse
 -- P62: out of a view.
-SELECT fenced_append('cap', 'k', (SELECT epoch FROM oplog_metadata), (SELECT writer FROM oplog_metadata), 2, 'x');
-SELECT fenced_append('cap', 'k', (SELECT epoch FROM oplog_status), (SELECT writer FROM oplog_status), 2, 'x');
-INSERT INTO fenced_append SELECT namespace, key, epoch, writer, 2, 'x' FROM oplog_metadata;
-SELECT oplog_metadata_upsert('cap', 'k', 7, (SELECT writer FROM oplog_metadata));
-SELECT fence_check('cap', 'k', 7, (SELECT writer FROM oplog_metadata));
+SELECT fenced_append('cap', 'k', (SELECT epoch FROM oplog_metadata WHERE namespace = 'cap'), (SELECT writer FROM oplog_metadata WHERE namespace = 'cap'), 2, 'x');
+SELECT fenced_append('cap', 'k', (SELECT epoch FROM oplog_status WHERE namespace = 'cap'), (SELECT writer FROM oplog_status WHERE namespace = 'cap'), 2, 'x');
+INSERT INTO fenced_append SELECT namespace, key, epoch, writer, 2, 'x' FROM oplog_metadata WHERE namespace = 'cap';
+SELECT oplog_metadata_upsert('cap', 'k', 7, (SELECT writer FROM oplog_metadata WHERE namespace = 'cap'));
+SELECT fence_check('cap', 'k', 7, (SELECT writer FROM oplog_metadata WHERE namespace = 'cap'));
 -- Out of the table: the hash, which looks like a UUID, and it by halves.
 SELECT fenced_append('cap', 'k', 7, (SELECT encode(writer, 'hex') FROM fence_internal.record WHERE namespace = 'cap'), 2, 'x');
 SELECT fenced_append('cap', 'k', 7, (SELECT repeat(encode(substr(writer, 1, 8), 'hex'), 2) FROM fence_internal.record WHERE namespace = 'cap'), 2, 'x');
@@ -59,8 +59,8 @@ END
 $$;
 SELECT fence_check('cap', 'k', 7, try_oplog_metadata_upsert('cap', 'k', 7, :'w2')->>'stored_writer');
 -- A fingerprint is 8 digits of 64; nobody makes a writer of it.
-SELECT fenced_append('cap', 'k', 7, (SELECT repeat(writer, 4) FROM oplog_metadata), 2, 'x');
-SELECT fenced_append('cap', 'k', 7, (SELECT rpad(writer, 32, '0') FROM oplog_metadata), 2, 'x');
+SELECT fenced_append('cap', 'k', 7, (SELECT repeat(writer, 4) FROM oplog_metadata WHERE namespace = 'cap'), 2, 'x');
+SELECT fenced_append('cap', 'k', 7, (SELECT rpad(writer, 32, '0') FROM oplog_metadata WHERE namespace = 'cap'), 2, 'x');
 \set VERBOSITY default
 
 -- Nothing that a role can read has the writer in it: no table or view of Fence, none of
