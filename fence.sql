@@ -3868,8 +3868,40 @@ EXCEPTION WHEN lock_not_available THEN
   locked := false;
 END $$;
 
+-- Under the key's lock, with r its record.
+-- [no search_path]
+CREATE OR REPLACE FUNCTION fence_internal.next_epoch(me fence_internal.claimant,
+  r fence_internal.record)
+RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  highest bigint := greatest(r.epoch,
+    (SELECT n.floor FROM fence_internal.namespace AS n WHERE n.namespace = me.ns),
+    pg_sequence_last_value('fence_internal.term_began'), 0);
+BEGIN
+  IF highest = 9223372036854775807 THEN
+    PERFORM fence_internal.refuse_owner(ARRAY['ZF011',
+      'capacity: %1$s has reached the highest possible epoch', 'lower its epoch with fence_reset'],
+      ROW(me.ns, me.key, NULL, NULL), r);
+  END IF;
+  RETURN highest + 1;
+END $$;
+
+-- The writer with which this transaction locks the key at that epoch, as a version 4 UUID.
+--
+-- Tables hold only the hashes of writers, so the transaction's secret is in a local setting, which
+-- its first use makes. After RESET ALL a lock therefore takes a new epoch. A session that sets it
+-- only chooses its own writers, as it may in a claim.
+CREATE OR REPLACE FUNCTION fence_internal.lock_writer(ns text, key text, epoch bigint)
+RETURNS text LANGUAGE sql
+RETURN overlay(overlay(left(encode(sha256(convert_to(concat_ws(' ',
+    coalesce(nullif(current_setting('fence_internal.secret', true), ''),
+      set_config('fence_internal.secret', gen_random_uuid()::text, true)),
+    epoch, octet_length(ns), ns, key), 'UTF8')), 'hex'), 32)
+  PLACING '4' FROM 13) PLACING '8' FROM 17)::uuid::text;
+
 -- Under the key's lock. It writes the lease even if that is 0, because fence_renew_many may have
--- read the record already, and would notice the takeover only in the lease's row.
+-- read the record already, and would notice the takeover only in the lease's row. The caller's
+-- epoch is 0, unless it has needed next_epoch for its writer.
 -- [no search_path]
 CREATE OR REPLACE FUNCTION fence_internal.take_over(me fence_internal.claimant,
   r fence_internal.record,
@@ -3878,15 +3910,9 @@ LANGUAGE plpgsql AS $$
 DECLARE
   recorded boolean;
 BEGIN
-  me.epoch := greatest(r.epoch,
-    (SELECT n.floor FROM fence_internal.namespace AS n WHERE n.namespace = me.ns),
-    pg_sequence_last_value('fence_internal.term_began'), 0);
-  IF me.epoch = 9223372036854775807 THEN
-    PERFORM fence_internal.refuse_owner(ARRAY['ZF011',
-      'capacity: %1$s has reached the highest possible epoch', 'lower its epoch with fence_reset'],
-      ROW(me.ns, me.key, NULL, NULL), r);
+  IF me.epoch = 0 THEN
+    me.epoch := fence_internal.next_epoch(me, r);
   END IF;
-  me.epoch := me.epoch + 1;
   recorded := r.key IS NULL OR fence_internal.record_takeover(me, r, label, evicted);
   last := fence_internal.take_key(me, r, writer);
   WITH leased AS (
@@ -4314,7 +4340,7 @@ CREATE OR REPLACE FUNCTION fence_internal.serve_request(asked fence_internal.req
 RETURNS fence_internal.outcome LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := asked.me;
-  minted pg_catalog.text := gen_random_uuid();
+  minted pg_catalog.text;
   evicted bigint := 0;
   rest fence_internal.eviction[];
   turn fence_internal.turn;
@@ -4339,6 +4365,12 @@ BEGIN
     cleared := fence_internal.clear_key(asked, turn);
     evicted := cleared.evicted;
     rest := cleared.rest;
+  END IF;
+  IF asked.is_lock THEN
+    me.epoch := fence_internal.next_epoch(me, r);
+    minted := fence_internal.lock_writer(me.ns, me.key, me.epoch);
+  ELSE
+    minted := gen_random_uuid();
   END IF;
   me.writer := fence_internal.writer_hash(minted);
   taken := fence_internal.take_over(me, r, minted, asked.lease_ms,
@@ -4510,6 +4542,12 @@ BEGIN
   RETURN false;
 END $$;
 
+-- Whether a lock or a try of this transaction has made the record. The epoch in the writer's hash
+-- tells a lock from a later claim that passed the lock's writer.
+CREATE OR REPLACE FUNCTION fence_internal.is_locked_here(r fence_internal.record) RETURNS boolean
+  LANGUAGE sql
+RETURN r.spelled = sha256(textsend(fence_internal.lock_writer(r.namespace, r.key, r.epoch)));
+
 -- Raises the errors that do not depend on whether the key is free. Returns whether this transaction
 -- has taken the key, and owns it still. r is the key's record.
 -- [no search_path]
@@ -4547,9 +4585,33 @@ BEGIN
     'configuration: cannot lock %1$s because this transaction has already asserted it',
     'leave out fence_lock where you own the key, as inside an owner''s block of a client'], me.ns,
     me.key);
-  RETURN (NOT a.released AND r.writer IS NOT NULL AND r.deleted_at IS NULL) IS TRUE;
+  IF r.writer IS NULL OR r.deleted_at IS NOT NULL OR a.released THEN
+    RETURN false;
+  ELSIF a.claimed OR NOT fence_internal.is_locked_here(r) THEN
+    RETURN a.claimed IS TRUE;
+  END IF;
+  -- A deferred trigger calls after the commit has deleted the assertion. A session can choose its
+  -- secret, so only the uncommitted record proves that it has the key's lock.
+  PERFORM fence_internal.replace_assertion(ROW(me.ns, me.key, r.epoch, r.writer))
+  FROM fence_internal.record AS one WHERE (one.namespace, one.key) = (me.ns, me.key)
+    AND fence_internal.status_since(one.xmin, pg_current_xact_id()) = 'in progress';
+  RETURN FOUND;
 END $$;
 
+-- For a further lock or try of a key that the transaction has. Only its deadline counts, which is
+-- rounded up as by further_lock_deadline in core/lease/lease.cc. One that lay beyond the longest
+-- lease would not be honoured.
+CREATE OR REPLACE FUNCTION fence_internal.lock_again(me fence_internal.claimant, lease_ms bigint)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  units bigint :=
+    2 ^ floor(ln(least(greatest(fence_internal.ms_since(now()) / 512, 1), 1024)) / ln(2));
+BEGIN
+  PERFORM fence_internal.admit(me, 'own'), fence_internal.keep_lock(
+    fence_internal.deadline_lock(least(lease_ms, 86400000 - 64 * units)) | (units - 1));
+END $$;
+
+-- For a further lock, the evictions are empty instead of NULL.
 -- [PUBLIC may execute] It checks what its released function does.
 CREATE OR REPLACE FUNCTION fence_internal.lock_for_transaction(invoker fence_internal.invoker,
   namespace text,
@@ -4558,19 +4620,27 @@ RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := ROW(namespace, key, 0::bigint, NULL::bytea);
   r fence_internal.record := fence_internal.read_record(me);
-  ignored boolean;  -- an assignment costs less than PERFORM
 BEGIN
   IF NOT fence_internal.may_call(invoker, 'fence.fence_lock(text, text, bigint, bigint)') THEN
     PERFORM fence_internal.refuse_call('fence.fence_lock(text, text, bigint, bigint)');
   END IF;
-  ignored := fence_internal.check_lock(me, r, lease_ms, wait_ms);
+  -- In one expression, every lock would also set up the second call.
+  IF fence_internal.check_lock(me, r, lease_ms, wait_ms) THEN
+    IF fence_internal.is_locked_here(r) THEN
+      PERFORM fence_internal.lock_again(me, lease_ms);
+      RETURN ROW(jsonb_build_object('epoch', r.epoch::text,
+          'writer', fence_internal.lock_writer(me.ns, me.key, r.epoch),
+          'last', nullif(fence_internal.log_end(r), -1)::text, 'remaining_ms', lease_ms),
+        '{}'::fence_internal.eviction[]);
+    END IF;
+  END IF;
   RETURN fence_internal.serve_request(
     ROW(me, true, false, 0::bigint, wait_ms, began, clock_timestamp()), r, due_ms, lease_ms);
 END $$;
 
 -- It stores what an acquire without a lease does. Only the deadline lock shows its lease, which
 -- begins after the evictions. Its last block repeats keep_lock, which the server would plan anew
--- for each change of the search_path.
+-- for each change of the search_path. A further lock already has its deadline, and skips that.
 -- [no search_path] It qualifies every name.
 CREATE OR REPLACE FUNCTION fence.fence_lock(namespace text, key text,
   lease_ms bigint DEFAULT 30000, wait_ms bigint DEFAULT 60000)
@@ -4584,6 +4654,9 @@ BEGIN
     done := fence_internal.lock_for_transaction(current_user, namespace, key, lease_ms, wait_ms,
       began, due_ms);
     IF done.evictions IS NOT NULL THEN
+      IF pg_catalog.array_ndims(done.evictions) IS NULL THEN
+        RETURN done.result;
+      END IF;
       due_ms := (fence_internal.evict_as_caller(done.evictions)).due_ms;
     END IF;
     EXIT WHEN done.result IS NOT NULL;
@@ -4700,7 +4773,7 @@ BEGIN
     PERFORM fence_internal.refuse_call('fence.try_fence_lock(text, text, bigint)');
   END IF;
   IF fence_internal.check_lock(me, r, lease_ms, 0) THEN
-    PERFORM fence_internal.admit(me, 'own');
+    PERFORM fence_internal.lock_again(me, lease_ms);
     RETURN ROW(jsonb 'true', NULL::fence_internal.eviction[]);
   ELSIF fence_internal.is_claimed(wanted) AND fence_internal.has_recent_period(wanted) THEN
     PERFORM fence_internal.admit(me, 'own');
@@ -8379,6 +8452,7 @@ DECLARE
     'fence_internal.owners_label(fence_internal.record)',
     'fence_internal.own_assertion(fence_internal.claimant)',
     'fence_internal.lock_if_free(fence_internal.claimant, timestamptz, bigint)',
+    'fence_internal.next_epoch(fence_internal.claimant, fence_internal.record)',
     'fence_internal.take_over(fence_internal.claimant, fence_internal.record, text, bigint, text,'
       ' bigint)',
     'fence_internal.lock_if_idle(fence_internal.record)',
@@ -10135,15 +10209,17 @@ COMMENT ON FUNCTION fence.try_fence_acquire(text, text, bigint, bigint) IS
 COMMENT ON FUNCTION fence.fence_lock(text, text, bigint, bigint) IS
 'Takes and asserts a key until the transaction ends, waiting up to wait_ms (0 to 86400000) for it,'
   ' and returns {"epoch", "writer", "last", "remaining_ms"}. A waiter evicts the transaction only'
-  ' after lease_ms (100 to 86400000), and only if it is idle. Raises ZF016 if the key is still'
-  ' taken, and ZF012 where fence_acquire does, in a lone SELECT outside a transaction block, above'
-  ' READ COMMITTED, or if the transaction has asserted the key without taking it.';
+  ' after lease_ms (100 to 86400000), and only if it is idle. If this transaction already holds'
+  ' the key by a lock or a try, it returns the same epoch and writer, and lease_ms counts if it'
+  ' ends later. Raises ZF016 if the key is still taken, and ZF012 where fence_acquire does, in a'
+  ' lone SELECT outside a transaction block, above READ COMMITTED, or if the transaction has'
+  ' asserted the key without taking it.';
 COMMENT ON FUNCTION fence.try_fence_lock(text, text, bigint) IS
 'Takes and asserts a key like fence_lock and returns true, or returns false at once if another'
   ' transaction has the key, a lease runs, a caller waits for it, or the key has changed hands'
   ' since the calling statement''s snapshot. It evicts a holder that is past its lease_ms (100 to'
-  ' 86400000) and idle. If this transaction has already taken the key, it returns true and changes'
-  ' nothing. Raises the errors of fence_lock, except ZF016.';
+  ' 86400000) and idle. If this transaction has already taken the key, it returns true, and'
+  ' lease_ms counts if it ends later. Raises the errors of fence_lock, except ZF016.';
 COMMENT ON FUNCTION fence.fence_renew(text, text, bigint, text, bigint) IS
 'Extends the owner''s lease to at least lease_ms (0, or 100 to 86400000) from the commit, and'
   ' returns {"remaining_ms"}. Raises one of ZF001 to ZF004 if the epoch and writer do not own the'

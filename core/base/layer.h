@@ -143,6 +143,8 @@ enum class Layer {
   honours_open,        // PostgreSQL: an uncommitted acquire is not evicted before its deadline
   latest_deadline,     // PostgreSQL: a waiter reads a claimant's deadline again before it evicts
   lock_stays_open,     // PostgreSQL: fence_lock does not commit at the head of a pipeline
+  lock_repeats,        // a further fence_lock of a locked key keeps its epoch and writer
+  writer_per_key,      // and that writer owns no other key that the transaction has locked
   renewal_locks,       // PostgreSQL: fence_renew_many renews no key that is being claimed
   awaits_renewer,      // PostgreSQL: and a takeover waits for its uncommitted renewal
   implied_check,       // SQLite: every call that asserts a key checks its namespace's tables

@@ -1,9 +1,11 @@
 #include "core/lease/lease.h"
 
 #include <algorithm>
+#include <bit>
 #include <cstring>
 
 #include "core/base/layer.h"
+#include "core/hash/siphash.h"
 
 namespace fence {
 
@@ -114,6 +116,31 @@ MintedWriter mint_writer(const unsigned char (&random)[16]) noexcept {
   MintedWriter writer{spell_uuid(uuid), {}};
   parse_writer(writer.text.text, &writer.hash);
   return writer;
+}
+
+MintedWriter lock_writer(const LockSecret& secret, std::string_view ns, std::string_view key,
+                         int64_t epoch) noexcept {
+  SipHash128 hash(secret.bytes);
+  if (layer(Layer::writer_per_key)) {
+    hash.add_text(ns);
+    hash.add_text(key);
+  }
+  hash.add_u64(static_cast<uint64_t>(epoch));
+  return mint_writer(hash.finish().bytes);
+}
+
+Maybe<MintedWriter> held_lock_writer(const Maybe<LockSecret>& secret, std::string_view ns,
+                                     std::string_view key, const Record& record) noexcept {
+  if (!secret.known || !layer(Layer::lock_repeats)) {
+    return {};
+  }
+  const MintedWriter writer = lock_writer(secret.value, ns, key, record.epoch);
+  return writer.hash == record.writer ? writer : Maybe<MintedWriter>();
+}
+
+int64_t further_lock_deadline(int64_t now_ms, int64_t lease_ms, int64_t age_ms) noexcept {
+  const auto eighth_ms = static_cast<uint64_t>(std::clamp<int64_t>(age_ms / 8, 64, 65536));
+  return (now_ms + lease_ms) | static_cast<int64_t>(std::bit_floor(eighth_ms) - 1);
 }
 
 Refusal lease_refusal(const Record& record, int64_t remaining_ms, std::string_view label) noexcept {

@@ -76,6 +76,26 @@ struct MintedWriter {
 // available again, and only the writer then tells the two callers apart.
 MintedWriter mint_writer(const unsigned char (&random)[16]) noexcept;
 
+// The random bytes from which one transaction derives the writers of its locks. They are never
+// stored, because they would reveal those writers.
+struct LockSecret {
+  unsigned char bytes[16];
+};
+
+// The writer with which that transaction locks the key at this epoch.
+MintedWriter lock_writer(const LockSecret& secret, std::string_view ns, std::string_view key,
+                         int64_t epoch) noexcept;
+
+// The writer of a key that the transaction has taken and still owns, if a lock or a try took it.
+// The epoch tells a lock from a later claim that passed the lock's writer.
+Maybe<MintedWriter> held_lock_writer(const Maybe<LockSecret>& secret, std::string_view ns,
+                                     std::string_view key, const Record& record) noexcept;
+
+// The deadline for a further lock in a transaction of that age. Each distinct deadline takes an
+// entry of PostgreSQL's lock table, so it is rounded up by as much as an eighth of the age, or
+// about a minute. A trigger that locks for each row then takes about 150 entries in an hour.
+int64_t further_lock_deadline(int64_t now_ms, int64_t lease_ms, int64_t age_ms) noexcept;
+
 // ZF016, without namespace and key. remaining_ms is 0 if no lease runs, and another session is
 // still claiming the key or is ahead in line. The owner's label must outlive the refusal.
 Refusal lease_refusal(const Record& record, int64_t remaining_ms, std::string_view label) noexcept;

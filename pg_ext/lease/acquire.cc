@@ -6,6 +6,9 @@
 #include "pg_ext/base/json.h"
 #include "pg_ext/lease/line.h"
 #include "pg_ext/lease/takeover.h"
+#include "pg_ext/oplog/claim.h"
+#include "pg_ext/state/key_content.h"
+#include "pg_ext/txn/bare_call.h"
 #include "pg_ext/txn/lease_changes.h"
 #include "pg_ext/txn/transaction.h"
 #include "pg_ext/txn/whole_transaction.h"
@@ -183,22 +186,38 @@ class Acquisition {
   bool turn_shown_ = false;
 };
 
-MintedWriter new_writer() {
-  unsigned char random[16];
-  if (!pg_strong_random(random, sizeof random)) {
+void fill_at_random(unsigned char (&bytes)[16]) {
+  if (!pg_strong_random(bytes, sizeof bytes)) {
     ereport(ERROR, (errmsg("could not generate a random writer")));
   }
+}
+
+using NewWriter = MintedWriter (*)(const RecordName& name, int64_t epoch);
+
+MintedWriter random_writer(const RecordName&, int64_t) {
+  unsigned char random[16];
+  fill_at_random(random);
   return mint_writer(random);
+}
+
+MintedWriter derived_writer(const RecordName& name, int64_t epoch) {
+  Maybe<LockSecret>& secret = lock_secret();
+  if (!secret.known) {
+    fill_at_random(secret.value.bytes);
+    secret.known = true;
+  }
+  return lock_writer(secret.value, name.ns, name.key, epoch);
 }
 
 // Waits for the key and takes it. remaining_ms is only reported.
 Datum take_in_turn(Takeover* takeover, const RecordName& name, int64_t remaining_ms,
-                   int64_t wait_ms, bool tried) {
+                   int64_t wait_ms, bool tried, NewWriter new_writer) {
   JsonResult json;
   if (Acquisition(takeover, name, wait_ms).wait()) {
-    const MintedWriter writer = new_writer();
-    const LastIdx last = takeover->take(writer.hash, application_name);
-    put_acquired(tried, takeover->record().epoch, writer.text, last, remaining_ms, &json);
+    const int64_t epoch = takeover->next_epoch();
+    const MintedWriter writer = new_writer(name, epoch);
+    const LastIdx last = takeover->take({epoch, writer.hash}, application_name);
+    put_acquired(tried, epoch, writer.text, last, remaining_ms, &json);
     return json.as_jsonb();
   }
   const Label label = takeover->owners_label();
@@ -221,7 +240,7 @@ Datum acquire(FunctionCallInfo call, bool tried) {
   if (tried && wait_ms == 0) {
     takeover.keep_to_snapshot();
   }
-  return take_in_turn(&takeover, name, lease_ms, wait_ms, tried);
+  return take_in_turn(&takeover, name, lease_ms, wait_ms, tried, random_writer);
 }
 
 // The errors of a lock that do not depend on whether the key is free.
@@ -236,14 +255,20 @@ void admit_lock(FunctionCallInfo call, const RecordName& name) {
   check_lock_is_used(call, name);
 }
 
-// A transaction that has deposed the key's owner, or has deleted or released the key, still has the
-// key's lock, but is not its owner.
-bool is_taken_here(const RecordName& name) {
+// If so, it reads the key's record. A transaction that has deposed the key's owner, or has deleted
+// or released the key, still has the key's lock, but is not its owner.
+bool is_taken_here(const RecordName& name, StoredRecord* record) {
   if (!is_claimed_here(name)) {
     return false;
   }
-  const Record record = read_record(name, Reading::glance).ownership();
-  return record.state == RecordState::live && !is_released_here(name, record.epoch);
+  *record = read_record(name, Reading::glance);
+  return record->ownership().state == RecordState::live && !is_released_here(name, record->epoch);
+}
+
+// The transaction has the key's lock, so a further lock or try has nothing to wait for or to store.
+void lock_again(int64_t lease_ms) {
+  honour_again(lease_ms);
+  commit_before_report();
 }
 
 }  // namespace
@@ -260,10 +285,21 @@ FENCE_FUNCTION(fence_pg_lock) {
   const int64_t lease_ms = arguments.judged(2, judge_lock_lease_ms);
   const int64_t wait_ms = arguments.judged(3, judge_lease_wait_ms);
   admit_lock(fcinfo, name);
+  if (StoredRecord record; is_taken_here(name, &record)) {
+    const Maybe<MintedWriter> held =
+        held_lock_writer(lock_secret(), name.ns, name.key, record.ownership());
+    if (held.known) {
+      lock_again(lease_ms);
+      JsonResult json;
+      put_acquired(false, record.epoch, held.value.text, last_of(find_log_end(name, record)),
+                   lease_ms, &json);
+      return json.as_jsonb();
+    }
+  }
   // A stored lease would outlive a failover, and its release would fill the history.
   Takeover takeover(fcinfo, name, 0);
   takeover.hold_for_transaction(lease_ms);
-  return take_in_turn(&takeover, name, lease_ms, wait_ms, false);
+  return take_in_turn(&takeover, name, lease_ms, wait_ms, false, derived_writer);
 }
 
 // (namespace, key, lease_ms)
@@ -273,7 +309,8 @@ FENCE_FUNCTION(fence_pg_try_lock) {
   const RecordName name = arguments.record_name();
   const int64_t lease_ms = arguments.judged(2, judge_lock_lease_ms);
   admit_lock(fcinfo, name);
-  if (is_taken_here(name)) {
+  if (StoredRecord record; is_taken_here(name, &record)) {
+    lock_again(lease_ms);
     PG_RETURN_BOOL(true);
   }
   Takeover takeover(fcinfo, name, 0);
@@ -282,7 +319,8 @@ FENCE_FUNCTION(fence_pg_try_lock) {
   if (!Acquisition(&takeover, name, 0).try_once()) {
     PG_RETURN_BOOL(false);
   }
-  takeover.take(new_writer().hash, application_name);
+  const int64_t epoch = takeover.next_epoch();
+  takeover.take({epoch, derived_writer(name, epoch).hash}, application_name);
   PG_RETURN_BOOL(true);
 }
 

@@ -63,7 +63,7 @@ class Campaign {
       if (!standing.empty) {
         leave_line(name_, writer_, takeover_.free_ms());
       }
-      const LastIdx last = takeover_.take(writer_, label_);
+      const LastIdx last = takeover_.take({takeover_.next_epoch(), writer_}, label_);
       return CampaignResult::won(takeover_.record().epoch, last, lease_ms_);
     }
     return wait(standing, judge_waiting(found));

@@ -44,7 +44,7 @@ NamespaceRule check_acquire_rule(const RecordName& name, const NamespaceRule& ru
 NamespaceRule admit_takeover(const RecordName& name) {
   check_rights_to_write(name.ns);
   check_home_for_claim(name.ns);
-  check_room_for_keys(name, 1);
+  check_room_for_keys(name, is_claimed_here(name) ? 0 : 1);
   return check_acquire_rule(name, namespace_rule(name.ns));
 }
 
@@ -193,14 +193,19 @@ bool Takeover::lock_if_free(Waiting waiting, int64_t deadline, const Recheck& pr
   return false;
 }
 
-LastIdx Takeover::take(const WriterHash& writer, std::string_view label) {
+int64_t Takeover::next_epoch() {
   check_snapshot();
   const NamespaceRule rule = check_acquire_rule(name_, scope_.settle_rule(name_.ns));
-  Claimant owner = {0, writer};
+  mode_ = rule.mode;
+  int64_t epoch = 0;
   const int64_t floor = std::max(rule.floor, lost_epoch_floor());
-  if (const Reason* reason = mint_epoch(record_.ownership(), floor, &owner.epoch)) {
+  if (const Reason* reason = mint_epoch(record_.ownership(), floor, &epoch)) {
     raise_error(refusal_by(record_, name_, nobody, *reason));
   }
+  return epoch;
+}
+
+LastIdx Takeover::take(const Claimant& owner, std::string_view label) {
   const ItemPointerData lease_row = record_.exists ? lease_.row : read_lease(name_).row;
   const StoredHandover handover = read_handover(name_);
   history_.take(name_, record_, lease_.lease, handover, owner, label);
@@ -210,7 +215,7 @@ LastIdx Takeover::take(const WriterHash& writer, std::string_view label) {
     write_lease(name_, {extend_lease(owned, {}, lease_ms_, begin_lease_clock()), lease_row});
   }
   write_takeover(name_, handover, owner.epoch, label);
-  scope_.own(name_, owner, rule.mode);
+  scope_.own(name_, owner, mode_);
   // Under the key's Exclusive lock, whoever else holds it has asserted an earlier epoch.
   watch_earlier_owners(name_, find_holders(key_tag(name_.hash), AccessExclusiveLock),
                        TakeoverState::uncommitted);

@@ -52,8 +52,10 @@ class Takeover {
   // other claims and renewals. proceed is asked before each such wait.
   bool lock_if_free(Waiting waiting, int64_t deadline, const Recheck& proceed);
 
-  // After lock_if_free(). Returns the end of the key's log; the new epoch is in record().
-  LastIdx take(const WriterHash& writer, std::string_view label);
+  // After lock_if_free(): the epoch at which the key is to be taken.
+  int64_t next_epoch();
+  // Takes it at that epoch, and returns the end of its log.
+  LastIdx take(const Claimant& owner, std::string_view label);
 
  private:
   bool has_changed_hands();
@@ -63,6 +65,7 @@ class Takeover {
   const RecordName& name_;
   ClaimScope scope_;
   int64_t lease_ms_;
+  Mode mode_ = Mode::required;
   StoredRecord record_;
   StoredLease lease_;
   bool has_no_lease_ = false;  // No renewal is writing the key's first lease either.

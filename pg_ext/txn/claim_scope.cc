@@ -204,6 +204,14 @@ bool is_only_asserted_here(const RecordName& name) {
   return found != nullptr && !found->is_claimed();
 }
 
+Maybe<LockSecret>& lock_secret() { return transaction_state.lock_secret; }
+
+void honour_again(int64_t duration_ms) {
+  const int64_t age_ms = (GetCurrentTimestamp() - GetCurrentTransactionStartTimestamp()) / 1000;
+  const int64_t deadline = further_lock_deadline(monotonic_ms(), duration_ms, age_ms);
+  hold_lock_in_savepoint(deadline_tag(deadline), AccessShareLock);
+}
+
 void check_earlier_assertion(const RecordName& name) {
   const Assertion* earlier = transaction_state.assertions.find(name);
   if (earlier == nullptr || earlier->is_claimed() || !layer(Layer::claim_rechecks)) {

@@ -6,6 +6,7 @@
 #ifndef FENCE_PG_EXT_CLAIM_SCOPE_H
 #define FENCE_PG_EXT_CLAIM_SCOPE_H
 
+#include "core/lease/lease.h"
 #include "core/state/mode.h"
 #include "pg_ext/call/arguments.h"
 #include "pg_ext/lock/claim_wait.h"
@@ -79,6 +80,12 @@ bool is_claimed_here(const RecordName& name);
 
 // Whether it has asserted the key without claiming it.
 bool is_only_asserted_here(const RecordName& name);
+
+// Unknown until the transaction's first lock or try makes it.
+Maybe<LockSecret>& lock_secret();
+
+// For a further lock of a key that it has claimed: as ClaimScope::honour_for(), from now on.
+void honour_again(int64_t duration_ms);
 
 // Raises the refusal that the commit would, if the transaction has asserted the key and lost it. A
 // claim that replaced the assertion unchecked would let the writes made under it commit.

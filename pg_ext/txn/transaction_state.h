@@ -2,6 +2,7 @@
 #ifndef FENCE_PG_EXT_TRANSACTION_STATE_H
 #define FENCE_PG_EXT_TRANSACTION_STATE_H
 
+#include "core/lease/lease.h"
 #include "pg_ext/txn/assertions.h"
 
 namespace fence {
@@ -22,6 +23,7 @@ struct TransactionState {
   bool changes_ownership = false;  // see quorum.h
   bool awaits_standbys = false;
   uint64_t lost_poll = 0;  // see note_lost_poll()
+  Maybe<LockSecret> lock_secret;
   // See whole_transaction.h.
   bool lock_judged = false;
   TimestampTz lone_statement = DT_NOBEGIN;  // the start of a SELECT that only locks

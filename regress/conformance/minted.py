@@ -7,7 +7,7 @@ from conformance.engines import Refusal, Rows
 
 
 def stand_in(number):
-    """For the writer that the nth successful acquire of a session has minted."""
+    """For the nth new writer that a session's acquires and locks have returned."""
     return f"{number:08d}-aaaa-4aaa-8aaa-aaaaaaaaaaaa"
 
 
@@ -47,8 +47,7 @@ class Minted:
             return self.WRITER.sub(lambda found: self.shown.get(found[0], found[0]), value)
         if not isinstance(value, dict):
             return value
-        if value.keys() >= {"writer", "last", "remaining_ms"}:
-            assert value["writer"] not in self.shown, "a writer was minted twice"
+        if value.keys() >= {"writer", "last", "remaining_ms"} and value["writer"] not in self.shown:
             shown = stand_in(len(self.real) + 1)
             self.real[shown] = value["writer"]
             self.shown[value["writer"]] = shown

@@ -12,7 +12,7 @@ fence_verify must find no error on an engine that has it.
 In the files
   - a statement ends with a semicolon at the end of a line;
   - :w1 to :w5 are writers and :e1 to :e9 executors, put in as text literals;
-  - :a1, :a2 … are the writers that the file's first, second … acquire has minted;
+  - :a1, :a2 … are the first, second … new writer that the file's acquires and locks have returned;
   - :k255 is a text literal of 255 times k, and so for any number;
   - what is left of a lease is shown as a bound, in whole tens of seconds, and a token as T1, T2 …
     in the order in which they are first seen;

@@ -50,6 +50,8 @@ mtype:property = {
   lease_is_respected,
   // A try takes no key that has changed hands since its statement's snapshot.
   try_sees_last_holder,
+  // The epoch that a further fence_lock returns is still the key's newest, and so is its last idx.
+  further_lock_owns,
   // fence_renew_many and a takeover of the lease that it renews never both commit.
   one_winner,
   // A campaign by the owner's writer mints no epoch.
@@ -131,6 +133,15 @@ proctype Session(byte me) {
   :: d_step {
     my.step == idle && my.change == 0 ->
     my.snapshot = rank_of(visible); my.change = acquire; my.step = claim_queued
+  }
+
+  // A further lock or try of the transaction's own key relies on the first one's Exclusive. It only
+  // moves the deadline, even one that has passed.
+  // Code: pg_ext/lease/acquire.cc is_taken_here lock_again
+  // Code: core/lease/lease.cc held_lock_writer
+  :: d_step {
+    my.step == idle && my.taken && my.change == acquire ->
+    require(further_lock_owns, my.epoch > logged.epoch && !my.overtaken); add(new_leases, me)
   }
 
   // A campaign takes a free key as fence_acquire does. By the owner's writer it is a renewal.

@@ -14,6 +14,7 @@ COUNTEREXAMPLES = [
     ("commit_check", "no_stale_write"),
     ("claim_lock", "last_idx_is_final"),
     ("claim_lock", "epoch_rises"),
+    ("claim_lock", "further_lock_owns"),
     ("claim_rechecks", "no_stale_write"),
     ("claim_restores", "no_stale_write"),
     ("ends_idle", "no_endless_wait"),

@@ -56,6 +56,10 @@ LAYERS = {
     "lock_deadline": {"_shared(fence_internal.deadline_lock(lease_ms)) IS NOT NULL":
                       "_shared(0) IS NOT NULL"},
     "lock_deadlock": {"PERFORM fence_internal.check_deadlock(me);": "NULL;"},
+    "lock_repeats": {"IF fence_internal.is_locked_here(r) THEN": "IF false THEN"},
+    "lock_is_proven": {"AND fence_internal.status_since(one.xmin, pg_current_xact_id())"
+                       " = 'in progress'": ""},
+    "writer_per_key": {"epoch, octet_length(ns), ns, key)": "epoch)"},
     "override_ends": {"AND (o.xact, o.began) = (pg_current_xact_id(), now())": ""},
     "override_owner": {"AND fence_internal.caller_owns(o.relation)": ""},
     "own_ticket": {"SELECT l.pid, max(l.ticket) FILTER": "SELECT l.pid, min(l.ticket) FILTER"},

@@ -39,7 +39,7 @@ CREATE FUNCTION fence_internal.serve_request(asked fence_internal.request, r fen
 RETURNS fence_internal.outcome LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := asked.me;
-  minted text := gen_random_uuid();
+  minted text;
   evicted bigint := 0;
   rest fence_internal.eviction[];
   turn fence_internal.turn;
@@ -64,6 +64,12 @@ BEGIN
     cleared := fence_internal.clear_key(asked, turn);
     evicted := cleared.evicted;
     rest := cleared.rest;
+  END IF;
+  IF asked.is_lock THEN
+    me.epoch := fence_internal.next_epoch(me, r);
+    minted := fence_internal.lock_writer(me.ns, me.key, me.epoch);
+  ELSE
+    minted := gen_random_uuid();
   END IF;
   me.writer := fence_internal.writer_hash(minted);
   taken := fence_internal.take_over(me, r, minted, asked.lease_ms,

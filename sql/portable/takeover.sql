@@ -46,8 +46,37 @@ EXCEPTION WHEN lock_not_available THEN
   locked := false;
 END $$;
 
+-- Under the key's lock, with r its record.
+-- [no search_path]
+CREATE FUNCTION fence_internal.next_epoch(me fence_internal.claimant, r fence_internal.record)
+RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  highest bigint := greatest(r.epoch,
+    (SELECT n.floor FROM fence_internal.namespace AS n WHERE n.namespace = me.ns),
+    pg_sequence_last_value('fence_internal.term_began'), 0);
+BEGIN
+  IF highest = 9223372036854775807 THEN
+    PERFORM fence_internal.refuse_owner(@epochs_used_up, ROW(me.ns, me.key, NULL, NULL), r);
+  END IF;
+  RETURN highest + 1;
+END $$;
+
+-- The writer with which this transaction locks the key at that epoch, as a version 4 UUID.
+--
+-- Tables hold only the hashes of writers, so the transaction's secret is in a local setting, which
+-- its first use makes. After RESET ALL a lock therefore takes a new epoch. A session that sets it
+-- only chooses its own writers, as it may in a claim.
+CREATE FUNCTION fence_internal.lock_writer(ns text, key text, epoch bigint)
+RETURNS text LANGUAGE sql
+RETURN overlay(overlay(left(encode(sha256(convert_to(concat_ws(' ',
+    coalesce(nullif(current_setting('fence_internal.secret', true), ''),
+      set_config('fence_internal.secret', gen_random_uuid()::text, true)),
+    epoch, octet_length(ns), ns, key), 'UTF8')), 'hex'), 32)
+  PLACING '4' FROM 13) PLACING '8' FROM 17)::uuid::text;
+
 -- Under the key's lock. It writes the lease even if that is 0, because fence_renew_many may have
--- read the record already, and would notice the takeover only in the lease's row.
+-- read the record already, and would notice the takeover only in the lease's row. The caller's
+-- epoch is 0, unless it has needed next_epoch for its writer.
 -- [no search_path]
 CREATE FUNCTION fence_internal.take_over(me fence_internal.claimant, r fence_internal.record,
   writer text, lease_ms bigint, label text, evicted bigint, OUT minted bigint, OUT last bigint)
@@ -55,13 +84,9 @@ LANGUAGE plpgsql AS $$
 DECLARE
   recorded boolean;
 BEGIN
-  me.epoch := greatest(r.epoch,
-    (SELECT n.floor FROM fence_internal.namespace AS n WHERE n.namespace = me.ns),
-    pg_sequence_last_value('fence_internal.term_began'), 0);
-  IF me.epoch = 9223372036854775807 THEN
-    PERFORM fence_internal.refuse_owner(@epochs_used_up, ROW(me.ns, me.key, NULL, NULL), r);
+  IF me.epoch = 0 THEN
+    me.epoch := fence_internal.next_epoch(me, r);
   END IF;
-  me.epoch := me.epoch + 1;
   recorded := r.key IS NULL OR fence_internal.record_takeover(me, r, label, evicted);
   last := fence_internal.take_key(me, r, writer);
   WITH leased AS (

@@ -37,6 +37,11 @@ BEGIN
   RETURN false;
 END $$;
 
+-- Whether a lock or a try of this transaction has made the record. The epoch in the writer's hash
+-- tells a lock from a later claim that passed the lock's writer.
+CREATE FUNCTION fence_internal.is_locked_here(r fence_internal.record) RETURNS boolean LANGUAGE sql
+RETURN r.spelled = sha256(textsend(fence_internal.lock_writer(r.namespace, r.key, r.epoch)));
+
 -- Raises the errors that do not depend on whether the key is free. Returns whether this transaction
 -- has taken the key, and owns it still. r is the key's record.
 -- [no search_path]
@@ -63,9 +68,33 @@ BEGIN
   SET CONSTRAINTS fence_internal.check_entry IMMEDIATE;  -- An append then has its assertion.
   a := fence_internal.own_assertion(me);
   PERFORM fence_internal.require(a.claimed IS NOT FALSE, @lock_of_asserted, me.ns, me.key);
-  RETURN (NOT a.released AND r.writer IS NOT NULL AND r.deleted_at IS NULL) IS TRUE;
+  IF r.writer IS NULL OR r.deleted_at IS NOT NULL OR a.released THEN
+    RETURN false;
+  ELSIF a.claimed OR NOT fence_internal.is_locked_here(r) THEN
+    RETURN a.claimed IS TRUE;
+  END IF;
+  -- A deferred trigger calls after the commit has deleted the assertion. A session can choose its
+  -- secret, so only the uncommitted record proves that it has the key's lock.
+  PERFORM fence_internal.replace_assertion(ROW(me.ns, me.key, r.epoch, r.writer))
+  FROM fence_internal.record AS one WHERE (one.namespace, one.key) = (me.ns, me.key)
+    AND fence_internal.status_since(one.xmin, pg_current_xact_id()) = 'in progress';
+  RETURN FOUND;
 END $$;
 
+-- For a further lock or try of a key that the transaction has. Only its deadline counts, which is
+-- rounded up as by further_lock_deadline in core/lease/lease.cc. One that lay beyond the longest
+-- lease would not be honoured.
+CREATE FUNCTION fence_internal.lock_again(me fence_internal.claimant, lease_ms bigint)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  units bigint :=
+    2 ^ floor(ln(least(greatest(fence_internal.ms_since(now()) / 512, 1), 1024)) / ln(2));
+BEGIN
+  PERFORM fence_internal.admit(me, 'own'), fence_internal.keep_lock(
+    fence_internal.deadline_lock(least(lease_ms, @most_key_lease_ms - 64 * units)) | (units - 1));
+END $$;
+
+-- For a further lock, the evictions are empty instead of NULL.
 -- [PUBLIC may execute] It checks what its released function does.
 CREATE FUNCTION fence_internal.lock_for_transaction(invoker fence_internal.invoker, namespace text,
   key text, lease_ms bigint, wait_ms bigint, began timestamptz, due_ms bigint)
@@ -73,19 +102,27 @@ RETURNS fence_internal.outcome SECURITY DEFINER LANGUAGE plpgsql AS $$
 DECLARE
   me fence_internal.claimant := ROW(namespace, key, 0::bigint, NULL::bytea);
   r fence_internal.record := fence_internal.read_record(me);
-  ignored boolean;  -- an assignment costs less than PERFORM
 BEGIN
   IF NOT fence_internal.may_call(invoker, 'fence.fence_lock(text, text, bigint, bigint)') THEN
     PERFORM fence_internal.refuse_call('fence.fence_lock(text, text, bigint, bigint)');
   END IF;
-  ignored := fence_internal.check_lock(me, r, lease_ms, wait_ms);
+  -- In one expression, every lock would also set up the second call.
+  IF fence_internal.check_lock(me, r, lease_ms, wait_ms) THEN
+    IF fence_internal.is_locked_here(r) THEN
+      PERFORM fence_internal.lock_again(me, lease_ms);
+      RETURN ROW(jsonb_build_object('epoch', r.epoch::text,
+          'writer', fence_internal.lock_writer(me.ns, me.key, r.epoch),
+          'last', nullif(fence_internal.log_end(r), -1)::text, 'remaining_ms', lease_ms),
+        '{}'::fence_internal.eviction[]);
+    END IF;
+  END IF;
   RETURN fence_internal.serve_request(
     ROW(me, true, false, 0::bigint, wait_ms, began, clock_timestamp()), r, due_ms, lease_ms);
 END $$;
 
 -- It stores what an acquire without a lease does. Only the deadline lock shows its lease, which
 -- begins after the evictions. Its last block repeats keep_lock, which the server would plan anew
--- for each change of the search_path.
+-- for each change of the search_path. A further lock already has its deadline, and skips that.
 -- [no search_path] It qualifies every name.
 CREATE FUNCTION fence.fence_lock(namespace text, key text,
   lease_ms bigint DEFAULT @default_key_lease_ms, wait_ms bigint DEFAULT @default_lock_wait_ms)
@@ -99,6 +136,9 @@ BEGIN
     done := fence_internal.lock_for_transaction(current_user, namespace, key, lease_ms, wait_ms,
       began, due_ms);
     IF done.evictions IS NOT NULL THEN
+      IF pg_catalog.array_ndims(done.evictions) IS NULL THEN
+        RETURN done.result;
+      END IF;
       due_ms := (fence_internal.evict_as_caller(done.evictions)).due_ms;
     END IF;
     EXIT WHEN done.result IS NOT NULL;
@@ -212,7 +252,7 @@ BEGIN
     PERFORM fence_internal.refuse_call('fence.try_fence_lock(text, text, bigint)');
   END IF;
   IF fence_internal.check_lock(me, r, lease_ms, 0) THEN
-    PERFORM fence_internal.admit(me, 'own');
+    PERFORM fence_internal.lock_again(me, lease_ms);
     RETURN ROW(jsonb 'true', NULL::fence_internal.eviction[]);
   ELSIF fence_internal.is_claimed(wanted) AND fence_internal.has_recent_period(wanted) THEN
     PERFORM fence_internal.admit(me, 'own');

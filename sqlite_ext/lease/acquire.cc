@@ -68,6 +68,8 @@ class Acquire {
   Connection* writing() noexcept;
   bool look(Connection* connection, Failure* failure) noexcept;
   bool check_turn(Failure* failure) const noexcept;
+  bool keeps_key() noexcept;
+  MintedWriter new_writer(int64_t epoch) noexcept;
   bool take_locked(WriteProgress* progress, Failure* failure) noexcept;
   bool take(Failure* failure) noexcept;
   bool take_after_side(Failure* failure) noexcept;
@@ -137,11 +139,35 @@ bool Acquire::check_turn(Failure* failure) const noexcept {
   return has_turn();
 }
 
+// For a lock or try of a key that the transaction has claimed, after look(). A transaction that has
+// deposed the key's owner, or has deleted or released the key, has a claim too, but is no owner.
+bool Acquire::keeps_key() noexcept {
+  const Record record = key_.log.ownership();
+  const Maybe<MintedWriter> held =
+      held_lock_writer(caller_->transaction.lock_secret, name().ns, name().key, record);
+  writer_ = held.value;
+  return record.state == RecordState::live && !key_.released_here &&
+         (held.known || function_ == Function::try_lock);
+}
+
+MintedWriter Acquire::new_writer(int64_t epoch) noexcept {
+  LockSecret random;
+  sqlite3_randomness(sizeof random.bytes, random.bytes);
+  if (!is_lock_) {
+    return mint_writer(random.bytes);
+  }
+  Maybe<LockSecret>& secret = caller_->transaction.lock_secret;
+  secret = secret.known ? secret.value : random;
+  return lock_writer(secret.value, name().ns, name().key, epoch);
+}
+
 bool Acquire::take_locked(WriteProgress* progress, Failure* failure) noexcept {
-  unsigned char random[16];
-  sqlite3_randomness(sizeof random, random);
-  writer_ = mint_writer(random);
-  return key_.take(caller_, writer_.hash, is_lock_ ? 0 : lease_ms_, {}, progress, failure);
+  int64_t epoch = 0;
+  if (!key_.next_epoch(&epoch, failure)) {
+    return false;
+  }
+  writer_ = new_writer(epoch);
+  return key_.take(caller_, {epoch, writer_.hash}, is_lock_ ? 0 : lease_ms_, {}, progress, failure);
 }
 
 bool Acquire::take(Failure* failure) noexcept {
@@ -341,14 +367,11 @@ bool Acquire::run(Failure* failure) noexcept {
     failure->refuse(reasons::lock_outside);
     return false;
   }
-  // A transaction that has deposed the key's owner, or has deleted or released the key, has a claim
-  // too, but is not its owner.
-  if (function_ == Function::try_lock &&
-      caller_->transaction.claims.find(name().ns, name().key) != nullptr) {
+  if (is_lock_ && caller_->transaction.claims.find(name().ns, name().key) != nullptr) {
     if (!look(caller_, failure)) {
       return false;
     }
-    if (key_.log.ownership().state == RecordState::live && !key_.released_here) {
+    if (keeps_key()) {
       return true;
     }
   }

@@ -78,9 +78,12 @@ bool Campaign::write(bool can_flush, WriteProgress* progress, Failure* failure) 
   if (step_ == CampaignStep::write_place) {
     return keep_place(failure);
   }
-  return step_ == CampaignStep::take
-             ? key_.take(connection_, writer_, lease_ms_, label_, progress, failure)
-             : repeat(failure);
+  if (step_ != CampaignStep::take) {
+    return repeat(failure);
+  }
+  int64_t epoch = 0;
+  return key_.next_epoch(&epoch, failure) &&
+         key_.take(connection_, {epoch, writer_}, lease_ms_, label_, progress, failure);
 }
 
 bool Campaign::withdraw(Failure* failure) noexcept {

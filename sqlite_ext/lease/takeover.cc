@@ -152,15 +152,19 @@ bool Takeover::end_quiet(Connection* connection, Failure* failure) noexcept {
   return for_each_waiter(connection, log.seal_key, line_name(), wake, failure) && stored;
 }
 
-bool Takeover::take(Connection* connection, const WriterHash& writer, int64_t lease_ms,
-                    std::string_view own_label, WriteProgress* progress,
-                    Failure* failure) noexcept {
-  OwnerCall call = {name_, {0, writer}};
+bool Takeover::next_epoch(int64_t* epoch, Failure* failure) const noexcept {
   const int64_t floor = layer(Layer::floor_check) ? log.rule.floor : -1;
-  if (const Reason* reason = mint_epoch(log.ownership(), floor, &call.claimant.epoch)) {
+  if (const Reason* reason = mint_epoch(log.ownership(), floor, epoch)) {
     failure->refuse(ownership_refusal(reason, log.ownership(), nobody));
     return false;
   }
+  return true;
+}
+
+bool Takeover::take(Connection* connection, const Claimant& owner, int64_t lease_ms,
+                    std::string_view own_label, WriteProgress* progress,
+                    Failure* failure) noexcept {
+  const OwnerCall call = {name_, owner};
   progress->partial = true;
   if (connection->transaction.enlisted()) {
     connection->lock_watch.keep(state.now_ms());

@@ -36,8 +36,9 @@ class Takeover {
   // Stores `own`, at the end of the line if it is new.
   bool write_place(Connection* connection, Failure* failure) noexcept;
   bool leave_line(Connection* connection, Failure* failure) noexcept;
-  // If has_turn(). The new epoch is then in log.record.
-  bool take(Connection* connection, const WriterHash& writer, int64_t lease_ms,
+  // If has_turn(): finds the epoch at which the key is to be taken, and takes it at that epoch.
+  bool next_epoch(int64_t* epoch, Failure* failure) const noexcept;
+  bool take(Connection* connection, const Claimant& owner, int64_t lease_ms,
             std::string_view own_label, WriteProgress* progress, Failure* failure) noexcept;
 
   LogState log;

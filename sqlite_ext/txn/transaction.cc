@@ -207,6 +207,9 @@ struct TransactionTable : VirtualTable {
       transaction.doomed = false;
       transaction.doomed_claim = 0;
     }
+    if (number < 0) {
+      transaction.lock_secret = {};
+    }
     connection->protected_tables.forget();  // the schema may be an older one again
     if (layer(Layer::logs_undone)) {
       transaction.logs.clear();
@@ -270,6 +273,7 @@ void Transaction::clear() noexcept {
   durable = false;
   began_life = false;
   took_place = false;
+  lock_secret = {};
   for_each_stack(this, [](AssertedKeys* stack) { stack->clear(); });
   if (layer(Layer::logs_end)) {
     logs.clear();

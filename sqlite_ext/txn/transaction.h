@@ -9,6 +9,7 @@
 #define FENCE_SQLITE_EXT_TRANSACTION_H
 
 #include "core/base/refusal.h"
+#include "core/lease/lease.h"
 #include "sqlite_ext/engine/failure.h"
 #include "sqlite_ext/state/known_logs.h"
 
@@ -52,6 +53,7 @@ struct Transaction {
   bool began_life = false;
   // It has raised the life's counter for a place in line, which a ROLLBACK would undo.
   bool took_place = false;
+  Maybe<LockSecret> lock_secret;  // Its first lock or try makes it.
   AssertedKeys keys;
   AssertedKeys claims;    // keys taken over or deleted, each with its position here, from 1
   AssertedKeys releases;  // keys that lose the owner of this epoch at COMMIT

@@ -35,9 +35,12 @@ class LeaseCalls:
         return None
 
     def contested(self):
-        """A key: often one that the transaction has released, or one with a line or an owner."""
+        """A key: often one that the transaction has released or locked, or that has a line or an
+        owner."""
         if self.model.now.releases and self.chance(0.7):
             return self.pick(*self.model.now.releases)[0]
+        if self.model.now.locks and self.chance(0.7):
+            return self.pick(*self.model.now.locks)[0]
         if self.waiters() and self.chance(0.5):
             return self.pick(*self.waiters())[0]
         return self.pick(*self.owned()) if self.owned() and self.chance(0.5) else self.where()
@@ -61,10 +64,13 @@ class LeaseCalls:
 
     def fence_lock(self):
         """It always passes wait_ms, because the default would wait a minute for a lease."""
-        return [*self.fence_acquire(), 0][:4]
+        namespace, key, *rest = self.fence_acquire()
+        if self.model.now.claims and self.chance(0.6):
+            namespace, key = self.pick(*self.model.now.claims)
+        return [namespace, key, *rest, 0][:4]
 
     def try_fence_lock(self):
-        return self.fence_acquire()[:self.pick(2, 3)]
+        return self.fence_lock()[:self.pick(2, 3)]
 
     def fence_renew(self):
         return [*self.written(), self.lease_ms()]

@@ -62,6 +62,31 @@ class Leases:
         self.hand_over(where, epoch)
         return {"epoch": epoch, "last": last, **self.extend(where, lease_ms)}
 
+    def owns(self, where):
+        """Whether the open transaction has taken the key, and has not given it up."""
+        is_owned = self.key(where).standing() == "owned" and not self.is_released(where)
+        return is_owned and where in self.now.claims
+
+    def note_lock(self, where):
+        lock = (where, self.key(where).epoch)
+        self.now = self.now._replace(locks=(*self.now.locks, lock))
+        self.all_locks += (lock,)
+
+    def tell_writer(self, where):
+        """The writer of a lock or a try. A try's stays known after ROLLBACK TO."""
+        def told(state):
+            if (where, epoch) not in state.locks or state.keys[where].writer != UNTOLD:
+                return state
+            key = state.keys[where]._replace(writer=fingerprint(stand_in(self.minted)))
+            return state._replace(keys={**state.keys, where: key})
+
+        epoch = self.key(where).epoch
+        if self.key(where).writer == UNTOLD:
+            self.minted += 1
+            self.now, self.stack = told(self.now), [(name, told(then)) for name, then in self.stack]
+        return next(writer for writer in map(stand_in, range(self.minted, 0, -1))
+                    if fingerprint(writer) == self.key(where).writer)
+
     def record(self, where, cause, next_epoch=None):
         """Before the key loses its owner, if it has one."""
         key, hours = self.key(where), self.remaining(where) // HOUR or None
@@ -105,15 +130,21 @@ class Leases:
 
     def fence_lock(self, where, lease_ms, _wait_ms):
         demand(self.stack, "ZF012")
-        return {**self.fence_acquire(where, 0), "remaining_ms": lease_ms}
+        key = self.key(where)
+        if self.owns(where) and (where, key.epoch) in self.now.locks:
+            return {"epoch": key.epoch, "writer": self.tell_writer(where),
+                    "last": None if key.last == -1 else key.last, "remaining_ms": lease_ms}
+        taken = self.fence_acquire(where, 0)
+        self.note_lock(where)
+        return {**taken, "remaining_ms": lease_ms}
 
     def try_fence_lock(self, where, _lease_ms=None):
         demand(self.stack and self.namespace(where[0]).mode != "unfenced", "ZF012")
-        is_owned = self.key(where).standing() == "owned" and not self.is_released(where)
-        if is_owned and where in self.now.claims:
+        if self.owns(where):
             return True
         if wins := self.has_turn(where):
             self.take(where, UNTOLD, 0)
+            self.note_lock(where)
         return wins
 
     def fence_campaign(self, where, writer, lease_ms, label=None):

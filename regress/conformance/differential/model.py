@@ -70,6 +70,7 @@ class State(NamedTuple):
     asserted: dict = {}    # (namespace, key): epoch, in the open transaction
     claims: tuple = ()     # what it has taken over, deposed or deleted, in order
     releases: tuple = ()   # (where, epoch) of what it has released
+    locks: tuple = ()      # (where, epoch) of what it has taken by a lock or a try
     lines: dict = {}       # (namespace, key): its waiting campaigns
     history: dict = {}     # (namespace, key): its ended ownerships, oldest first
     handovers: dict = {}   # (namespace, key): the epoch last acquired, released or deposed
@@ -89,9 +90,11 @@ class Model:
         self.minted = 0     # writers, also by what was rolled back
         self.stack = []     # its BEGIN, as None, and savepoints: (name, state then)
         self.tried_rows = False  # it has run a statement about rows, even one without effect
+        self.all_locks = ()      # its locks as in State, also those that were rolled back
 
     def savepoint(self, name):
         self.tried_rows = self.tried_rows and name is not None
+        self.all_locks = () if name is None else self.all_locks
         self.stack.append((name, self.now))
 
     def release(self, name):
@@ -123,7 +126,7 @@ class Model:
         for where, epoch in self.now.releases:
             if self.key(where).epoch == epoch:
                 self.end_ownership(where)
-        self.now = self.now._replace(asserted={}, claims=(), releases=(), overridden=(),
+        self.now = self.now._replace(asserted={}, claims=(), releases=(), locks=(), overridden=(),
                                      written=False, stored=(), resent=None)
 
     def end_ownership(self, where):

@@ -59,6 +59,11 @@ def is_left_open(step, model):
     row, or was undone, may count as a write, and a delete without an epoch as an assertion."""
     if step[0] in ("fence_lock", "try_fence_lock") and not model.stack:
         return model.namespace(step[1]).mode == "unfenced"  # Either ZF012 may come first.
+    if step[0] in ("fence_lock", "try_fence_lock"):
+        # At the epoch of a lock that ROLLBACK TO has undone, the writer may be the same or another.
+        where = tuple(arguments_for_model(step)[:2])
+        return any(locked == where and epoch > model.key(where).epoch
+                   for locked, epoch in model.all_locks)
     may_have_written = bool(model.stack) and model.tried_rows and not model.now.written
     if step[0] == "fence_release" and not model.now.asserted:
         return may_have_written or model.now.written and bool(model.now.claims)

@@ -23,19 +23,6 @@ COMMIT;
 UPDATE wallet SET cents = cents + 10;
 SELECT fence_check('n', 7, 1, :a1);
 
--- A second call has a new epoch and writer. The earlier writes commit.
-BEGIN;
-SELECT fence_lock('n', 7);
-SELECT fenced_append('n', 7, 3, :a3, 1, 'second');
-SELECT fence_lock('n', 7);
-UPDATE wallet SET cents = cents + 100;
-COMMIT;
-BEGIN;
-SELECT fence_lock('n', 7);
-SELECT fence_lock('n', 7);
-SELECT fenced_append('n', 7, 5, :a5, 2, 'under the first pair');
-ROLLBACK;
-
 -- RELEASE keeps the key, and so does undoing a second call.
 BEGIN;
 SAVEPOINT s;

@@ -17,13 +17,13 @@ SELECT try_fence_lock('n', '7', 90000);
 COMMIT;
 UPDATE wallet SET cents = cents + 10;
 
--- A repeat changes nothing, so the epoch and writer of fence_lock stay valid.
+-- A repeat keeps the epoch and writer, which fence_lock tells.
 BEGIN;
 SELECT try_fence_lock('n', 7);
 SELECT try_fence_lock('n', 7);
 SELECT fence_lock('n', 7);
 SELECT try_fence_lock('n', 7, 100);
-SELECT fenced_append('n', 7, 4, :a1, 0, 'first');
+SELECT fenced_append('n', 7, 3, :a1, 0, 'first');
 COMMIT;
 
 -- The same holds after an acquire, whose lease stays, and after a claim.

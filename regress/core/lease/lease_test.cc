@@ -3,6 +3,8 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <set>
 #include <string>
 
 namespace fence::test {
@@ -56,6 +58,21 @@ TEST(MintedWriter, is_a_version_4_uuid_with_its_hash) {
   WriterHash hash{};
   ASSERT_TRUE(parse_writer(writer.text.text, &hash));
   EXPECT_EQ(hash, writer.hash);
+}
+
+TEST(LockWriter, differs_if_only_the_end_of_the_namespace_does) {
+  EXPECT_NE(lock_writer({{1}}, "ab", "c", 5).hash, lock_writer({{1}}, "a", "bc", 5).hash);
+}
+
+TEST(FurtherLock, ends_no_earlier_than_asked_and_has_few_deadlines_in_an_hour) {
+  std::set<int64_t> deadlines;
+  for (int64_t age_ms = 0; age_ms < 3600000; age_ms += 50) {
+    const int64_t deadline = further_lock_deadline(age_ms, 30000, age_ms);
+    ASSERT_GE(deadline, age_ms + 30000);
+    ASSERT_LT(deadline, age_ms + 30000 + std::clamp<int64_t>(age_ms / 8, 64, 65536));
+    deadlines.insert(deadline);
+  }
+  EXPECT_LE(deadlines.size(), 150U);
 }
 
 }  // namespace

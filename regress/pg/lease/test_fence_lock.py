@@ -33,13 +33,13 @@ def test_waiters_take_turns_and_spare_an_idle_holder(scene):
     assert lock(scene, first) == "1"
     calls = [waiting_lock(scene, one) for one in (second, third)]
     wait_until_idle_for(scene, first, 600)
-    assert lock(scene, first) == "2"  # It passes those who wait for it.
+    assert lock(scene, first) == "1"  # It does not queue behind those who wait for it.
     insert(scene, first, 1)
     first.execute("COMMIT")
-    assert calls[0].get() == "3"
+    assert calls[0].get() == "2"
     insert(scene, second, 2)
     second.execute("ROLLBACK")
-    assert (calls[1].get(), parts(scene)) == ("3", [1])
+    assert (calls[1].get(), parts(scene)) == ("2", [1])
 
 
 @ALSO_WITHOUT_GRANT
@@ -137,13 +137,13 @@ def test_so_is_one_that_stalls_in_a_pipeline(scene):
 @pytest.mark.parametrize("again", ["fence_lock('n', NEW.key, wait_ms => 0) IS NOT NULL",
                                    "try_fence_lock('n', NEW.key)"], ids=["lock", "try"])
 def test_a_deferred_trigger_passes_those_who_wait_for_its_transaction(scene, rival, again):
-    holder, other = begin(scene), session(scene)
+    holder, other = begin(scene, evict_after=HOUR), session(scene, evict_after=HOUR)
     holder.execute(f"""CREATE TEMP TABLE noted(key text);
         CREATE FUNCTION pg_temp.lock_again() RETURNS trigger LANGUAGE plpgsql AS $$
           BEGIN ASSERT fence.{again}; RETURN NULL; END $$;
         CREATE CONSTRAINT TRIGGER lock_again AFTER INSERT ON noted INITIALLY DEFERRED
           FOR EACH ROW EXECUTE FUNCTION pg_temp.lock_again()""")
-    lock(scene, holder)
+    holder.execute(scene.claim_sql(1))  # After a lock, the trigger's would not take the key again.
     holder.execute("INSERT INTO noted VALUES (%s)", [scene.key])
     if rival == "lock":
         call = waiting_lock(scene, other)

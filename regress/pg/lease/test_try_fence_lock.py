@@ -133,10 +133,10 @@ def test_tries_evict_a_holder_only_once_it_is_idle_and_past_its_lease(scene):
     wait_until_idle_for(scene, leased, 300)
     assert not try_anew(scene) and leased.execute("COMMIT").statusmessage == "COMMIT"
 
-    holder, finish = working_holder(scene, then=f"SELECT fence.try_fence_lock('n', '{scene.key}')")
+    holder, finish = working_holder(scene)
     wait_until_idle_for(scene, holder, 300)
     assert not try_anew(scene)
-    finish()  # Its repeated try has not extended its lease.
+    finish()
     wait_until_idle_for(scene, holder, 210)
     assert try_anew(scene)
     scene.wait_for_exit(holder.info.backend_pid)

@@ -189,6 +189,7 @@ def test_more_keys_than_the_lock_table_holds_are_refused(many):
         with many.observer.transaction(force_rollback=True):
             many.ask(claim, many.key, most)
         assert many.ask(claim, many.key, most) == most
+        assert many.ask("SELECT fence.try_fence_lock('n', %s || 1)", many.key)  # It needs no more.
         # The lock table must keep capacity for the other sessions, and for logins.
         many.connect().execute("SELECT count(pg_advisory_xact_lock(n))"
                                " FROM generate_series(1, 200) AS n")

@@ -94,6 +94,24 @@ def test_a_lock_passes_waiters_that_need_the_write_lock_of_its_transaction(db, q
     assert json.loads(owner)["epoch"] == str(EPOCH + 1)
 
 
+def test_a_trigger_locks_for_each_of_2000_rows(db):
+    db.executescript("""CREATE TEMP TABLE noted(part); CREATE TEMP TABLE told(held);
+        CREATE TEMP TRIGGER lock_again AFTER INSERT ON noted
+          BEGIN INSERT INTO told VALUES (fence_lock('n', 'rows')); END; BEGIN""")
+    first = db.execute("SELECT fence_lock('n', 'rows')").fetchone()
+    db.execute("WITH n(i) AS (SELECT 1 UNION SELECT i + 1 FROM n LIMIT 2000)"
+               " INSERT INTO noted SELECT i FROM n")
+    assert db.execute("SELECT held, count(*) FROM told GROUP BY 1").fetchall() == [(*first, 2000)]
+
+
+def test_a_lock_has_another_writer_after_the_savepoint_that_began_its_transaction_is_undone(db):
+    db.execute("SAVEPOINT s")
+    undone, = db.execute("SELECT fence_lock('n', 'undone')").fetchone()
+    db.execute("ROLLBACK TO s")
+    again, = db.execute("SELECT fence_lock('n', 'undone')").fetchone()
+    assert again != undone and json.loads(again)["epoch"] == json.loads(undone)["epoch"]
+
+
 @pytest.mark.parametrize("begin", ["BEGIN", "BEGIN IMMEDIATE"])
 def test_a_try_passes_no_waiter(db, queue_up, begin):
     waiter = queue_up()

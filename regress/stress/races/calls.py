@@ -10,6 +10,10 @@ CALLS = {
     "acquire": "fence_acquire({ns}, 'k', 2000000)",
     # Without another volatile function, a lock in autocommit would be refused.
     "lock": "fence_lock({ns}, 'k', 9000000, 0), random()",
+    # The second lock must have the first one's answer, whatever comes between them.
+    "lock_twice": "jsonb_build_object('epoch', first->'epoch', 'last', first->'last', 'same',"
+                  " first = fence_lock({ns}, 'k', 12000000, 0)), random()"
+                  " FROM fence_lock({ns}, 'k', 12000000, 0) AS first",
     # A try answers with the owner in its statement's snapshot, which must be the one it follows.
     "try_lock": "CASE WHEN try_fence_lock({ns}, 'k', 10000000) THEN concat('after ', ("
                 "SELECT epoch FROM oplog_metadata WHERE namespace = {ns})) ELSE 'f' END, random()",

@@ -14,12 +14,12 @@ COMMENT ON FUNCTION fence.try_fence_acquire(text, text, bigint, bigint) IS
 CREATE FUNCTION fence.fence_lock(namespace text, key text, lease_ms bigint DEFAULT @default_key_lease_ms, wait_ms bigint DEFAULT @default_lock_wait_ms)
 RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_lock';
 COMMENT ON FUNCTION fence.fence_lock(text, text, bigint, bigint) IS
-'Takes and asserts a key until the transaction ends, waiting up to wait_ms (0 to 86400000) for it, and returns {"epoch", "writer", "last", "remaining_ms"}. A waiter evicts the transaction only after lease_ms (100 to 86400000), and only if it is idle. Raises ZF016 if the key is still taken, and ZF012 where fence_acquire does, in a lone SELECT outside a transaction block, above READ COMMITTED, or if the transaction has asserted the key without taking it.';
+'Takes and asserts a key until the transaction ends, waiting up to wait_ms (0 to 86400000) for it, and returns {"epoch", "writer", "last", "remaining_ms"}. A waiter evicts the transaction only after lease_ms (100 to 86400000), and only if it is idle. If this transaction already holds the key by a lock or a try, it returns the same epoch and writer, and lease_ms counts if it ends later. Raises ZF016 if the key is still taken, and ZF012 where fence_acquire does, in a lone SELECT outside a transaction block, above READ COMMITTED, or if the transaction has asserted the key without taking it.';
 
 CREATE FUNCTION fence.try_fence_lock(namespace text, key text, lease_ms bigint DEFAULT @default_key_lease_ms)
 RETURNS boolean COST 100 LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_try_lock';
 COMMENT ON FUNCTION fence.try_fence_lock(text, text, bigint) IS
-'Takes and asserts a key like fence_lock and returns true, or returns false at once if another transaction has the key, a lease runs, a caller waits for it, or the key has changed hands since the calling statement''s snapshot. It evicts a holder that is past its lease_ms (100 to 86400000) and idle. If this transaction has already taken the key, it returns true and changes nothing. Raises the errors of fence_lock, except ZF016.';
+'Takes and asserts a key like fence_lock and returns true, or returns false at once if another transaction has the key, a lease runs, a caller waits for it, or the key has changed hands since the calling statement''s snapshot. It evicts a holder that is past its lease_ms (100 to 86400000) and idle. If this transaction has already taken the key, it returns true, and lease_ms counts if it ends later. Raises the errors of fence_lock, except ZF016.';
 
 CREATE FUNCTION fence.fence_renew(namespace text, key text, epoch bigint, writer text, lease_ms bigint DEFAULT 30000)
 RETURNS jsonb LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_renew_lease';
