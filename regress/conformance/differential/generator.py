@@ -69,6 +69,7 @@ class Generator(LeaseCalls, LogCalls, TableCalls):
             return self.plan.pop(0)
         table = self.tables[0 if not self.model.stack else 2 if self.model.doomed else 1]
         call = self.random.choices(list(table), table.values())[0]
+        call = next((one for one in self.calls_beside_lock() if one in table), call)
         call = next((one for one in self.calls_beside_rows() if one in table), call)
         if call == "fenced_publish" and not self.model.stack and self.chance(0.4):
             self.plan = self.plan or self.publication()

@@ -45,6 +45,11 @@ class LeaseCalls:
             return self.pick(*self.waiters())[0]
         return self.pick(*self.owned()) if self.owned() and self.chance(0.5) else self.where()
 
+    def calls_beside_lock(self):
+        """Chance alone would seldom lock a key again, or end the lock's ownership before that."""
+        if self.model.now.locks and not self.model.doomed and self.chance(0.6):
+            yield self.pick("fence_lock", "fence_lock", "fence_resign", "fence_depose")
+
     def candidate(self, where):
         """A writer: the owner's, a waiter's, or any."""
         known = [*self.model.line(where), *filter(None, [self.model.key(where).writer])]
@@ -65,7 +70,7 @@ class LeaseCalls:
     def fence_lock(self):
         """It always passes wait_ms, because the default would wait a minute for a lease."""
         namespace, key, *rest = self.fence_acquire()
-        if self.model.now.claims and self.chance(0.6):
+        if self.model.now.claims and self.chance(0.7):
             namespace, key = self.pick(*self.model.now.claims)
         return [namespace, key, *rest, 0][:4]
 

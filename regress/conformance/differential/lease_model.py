@@ -84,8 +84,8 @@ class Leases:
         if self.key(where).writer == UNTOLD:
             self.minted += 1
             self.now, self.stack = told(self.now), [(name, told(then)) for name, then in self.stack]
-        return next(writer for writer in map(stand_in, range(self.minted, 0, -1))
-                    if fingerprint(writer) == self.key(where).writer)
+        return next((writer for writer in map(stand_in, range(self.minted, 0, -1))
+                     if fingerprint(writer) == self.key(where).writer), None)
 
     def record(self, where, cause, next_epoch=None):
         """Before the key loses its owner, if it has one."""
