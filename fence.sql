@@ -703,7 +703,7 @@ END $$;
 CREATE OR REPLACE FUNCTION fence_internal.refuse_stranger(reader fence_internal.invoker)
 RETURNS boolean STABLE PARALLEL SAFE SECURITY DEFINER LANGUAGE plpgsql AS $$
 BEGIN
-  IF NOT has_table_privilege(reader, 'fence_internal.record'::regclass, 'SELECT')
+  IF has_table_privilege(reader, 'fence_internal.record'::regclass, 'SELECT') IS NOT TRUE
     AND NOT EXISTS (SELECT FROM fence_internal.access WHERE pg_has_role(reader, role, 'USAGE'))
   THEN
     RAISE insufficient_privilege

@@ -144,7 +144,8 @@ def test_a_revoke_closes_the_body_too(fence, revoked, change):
                          "depose", "evict_others", "is_superseded", "renew", "renew_many",
                          "lock_for_transaction", "try_acquire"}
     fence.run(fence.installer, f"REVOKE {revoked} FROM tenant")
-    assert effects() == set()
+    # That one serves the views, and is the body of no released function.
+    assert effects() == {"refuse_stranger"}
 
 
 @pytest.mark.parametrize("fence", ["sql"], indirect=True)
