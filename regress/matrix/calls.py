@@ -144,8 +144,8 @@ LEASES = {
     "try acquire": Call("try_fence_acquire($ns, 'k' || $1, 3600000)", '.*"owned": true.*',
                         stored="count(*) FROM fence_leases WHERE namespace = $ns"),
     # On SQLite, a call that may wait cannot write while a neighbour in a shared cache reads.
-    "lock": Call("fence_lock($ns, 'k')", '.*"epoch": "$1".*', stored=RAISED,
-                 sqlite={"sql": "fence_lock($ns, 'k', 30000, 0)"}),
+    "lock": Call("fence_lock($ns, 'k' || $1)", '.*"epoch": "1".*', stored=OWNED,
+                 sqlite={"sql": "fence_lock($ns, 'k' || $1, 30000, 0)"}),
     "try lock": Call("try_fence_lock($ns, 'k' || $1)", TRUE, stored=OWNED),
     "skip lock": Call("try_fence_lock($ns, 'k')", FALSE, LEASED),
     # A lease that is longer than the last one has to be stored.
@@ -381,9 +381,9 @@ KEEPS = {
     **dict.fromkeys(["append again", "append without epoch", "put text", "trim", "adopt",
                      "accept lineage", "install", "writer", "reader", "config"], ROW),
     **dict.fromkeys(["takeover", "try takeover", "acquire", "renew", "assert many", "release lock",
-                     "release locks", "campaign again", "lock"], EPOCH),
+                     "release locks", "campaign again"], EPOCH),
     **dict.fromkeys(["claim", "delete", "try acquire", "release", "campaign", "resign", "depose",
-                     "once", "try lock"], KEY),
+                     "once", "lock", "try lock"], KEY),
     **dict.fromkeys(["poll", "renew many"], ROW),
     "claim many": 2 * EPOCH, "insert": 2 * CALLBACK, "copy": 4 * CALLBACK,
     "assert lock": 2 * CALLBACK,
