@@ -160,3 +160,6 @@ class Stage:
 
     def assert_no_open_transaction(self):
         wait_until(lambda: not self.rows(f"SELECT 1 FROM {OTHERS} AND state ~ 'in transaction'"))
+
+    def assert_no_connection(self):
+        wait_until(lambda: not self.rows(f"SELECT 1 FROM {OTHERS} AND backend_type ~ 'client'"))

@@ -9,6 +9,7 @@ from client.python.either import PACKAGE, connector, fencedb, inside
 PRELUDE = """
 import asyncio, os, signal, sqlite3, sys, time, warnings, fencedb, psycopg
 warnings.filterwarnings("ignore", ".* use of fork")  # since Python 3.12, with any thread
+fencedb._connection.pool.QUEUE_NOTICE = 60  # A slow machine must not add a line to the output.
 def connect():
     return (sqlite3 if sys.argv[1] == "sqlite" else psycopg).connect(sys.argv[2])
 def connect_async():

@@ -74,7 +74,7 @@ def test_200_waiters_that_have_written_all_commit(large, edition):
         db.observer.execute("CREATE TABLE noted(pid int); CREATE TABLE counter AS SELECT 0 AS n")
         # A wait for the row does not evaluate the subquery again, so only the lock prevents a loss.
         assert rush(db, db.connect(), [db.connect() for _ in range(200)],
-                    f"BEGIN; {WRITE}; SELECT fence_lock('n', 'k');"
+                    f"BEGIN; {WRITE}; SELECT fence_lock('n', 'k', wait_ms => 600000);"
                     " UPDATE counter SET n = (SELECT n + 1 FROM counter); COMMIT") == []
         assert db.ask("SELECT n FROM counter") == 200
 

@@ -122,6 +122,8 @@ async function playCase({ library, where, port, steps, shortLease }) {
   await Promise.all(Object.values(sessions).map((one) => one.close()));
   await ask('assert_no_open_transaction');
   await app.close();
+  // A pool ends before its sockets do, and would throw if the database were dropped meanwhile.
+  await ask('assert_no_connection');
   return faults.join('\n');
 }
 
