@@ -103,7 +103,7 @@ CROWDS = {"held by others": "PERFORM " + TAKE.format("' || md5(i::text)::uuid ||
 def test_calls_do_not_read_locks_that_they_do_not_concern(quiet: Server, crowd: str) -> None:
     home = Database(quiet)
     # The database is counted anew on the way, and the last session has to know of that.
-    dsn = home.dsn(options="-cfence.max_delegations=1500 -cfence.recall_grace=60s")
+    dsn = home.dsn(options="'-cfence.max_delegations=1500 -cfence.recall_grace=60s'")
     with psycopg.connect(dsn, autocommit=True) as session:
         in_steps(session, 1000, PAIR.replace("'k' || i", "'hot'"))
         in_steps(session, 1000, CROWDS[crowd])
