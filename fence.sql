@@ -5644,6 +5644,27 @@ BEGIN
     WHEN 0 THEN 0 ELSE fence_internal.append(me, idxs, payloads, expected_last) END;
 END $$;
 
+CREATE OR REPLACE FUNCTION fence.fenced_append_new(namespace text, key text, epoch bigint,
+  writer text,
+  idxs bigint[], payloads bytea[], expected_last bigint DEFAULT NULL)
+RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  stored bigint :=
+    fence.fenced_append_many(namespace, key, epoch, writer, idxs, payloads, expected_last);
+  me fence_internal.claimant;
+BEGIN
+  IF stored < cardinality(idxs) THEN
+    me := fence_internal.arguments(namespace, key, epoch, writer);
+    PERFORM fence_internal.refuse_owner(ARRAY['ZF013',
+      'index_conflict: log of %1$s already has %6$s of the batch''s entries',
+      'if already_stored is true, an earlier try has stored the batch, so do not repeat its other'
+      ' writes; otherwise append after the log''s last idx'], me, fence_internal.own(me, idxs,
+      payloads),
+      jsonb_build_object('n', cardinality(idxs) - stored, 'already_stored', stored = 0));
+  END IF;
+  RETURN stored;
+END $$;
+
 IF old_version < '{0,2,0}' THEN
 CREATE OR REPLACE VIEW fence.fenced_append(namespace, key, epoch, writer, idx, payload) AS
 SELECT NULL::text, NULL::text, NULL::bigint, NULL::text, NULL::bigint, NULL::bytea WHERE false;
@@ -7991,6 +8012,7 @@ BEGIN ATOMIC
     ('fenced_append',              'write', true,  true),
     ('fenced_append_text',         'write', true,  true),
     ('fenced_append_many',         'write', true,  true),
+    ('fenced_append_new',          'write', true,  true),
     ('fenced_drop_prefix',         'write', true,  true),
     ('fenced_delete',              'write', true,  true),
     ('fenced_put',                 'write', true,  true),
@@ -10290,6 +10312,10 @@ COMMENT ON FUNCTION fence.fenced_append_many(text, text, bigint, text, bigint[],
 'Stores a batch of log entries, all or none, and returns the number of new ones. Raises ZF013'
   ' unless the log ends at expected_last (-1 for an empty log, NULL to skip the check). Other'
   ' errors are those of fenced_append.';
+COMMENT ON FUNCTION fence.fenced_append_new(text, text, bigint, text, bigint[], bytea[], bigint) IS
+'Stores a batch of log entries like fenced_append_many, and returns their number. Raises ZF013 if'
+  ' any of them is already stored, so that a repeat of its transaction fails. The detail has'
+  ' already_stored true if all of them are. Other errors are those of fenced_append_many.';
 COMMENT ON FUNCTION fence.oplog_read(text, text, bigint, bigint, bigint) IS
 'Returns up to max entries (all if NULL) from from_idx through to_idx (no upper bound if NULL), in'
   ' ascending order. It reads the caller''s snapshot and does not lock or assert the key.';

@@ -23,7 +23,8 @@ SqlFunction shard_space_create, shard_of_key, shard_release, shard_rebalance, ex
 // oplog/
 SqlFunction fence_fingerprint, fence_check, fence_blobs, oplog_metadata_upsert,
     oplog_metadata_upsert_many, try_oplog_metadata_upsert, fenced_append, fenced_append_many,
-    fenced_drop_prefix, fenced_delete, fenced_put, fenced_remove, fenced_publish, oplog_trimmed;
+    fenced_append_new, fenced_drop_prefix, fenced_delete, fenced_put, fenced_remove, fenced_publish,
+    oplog_trimmed;
 // delegation/
 SqlFunction membership_install, membership_stage, membership_activate, membership_current,
     membership_drain_status, home_set_name, home_of_key, delegation_grant, delegation_renew,
@@ -81,6 +82,7 @@ constexpr struct {
     {"try_oplog_metadata_upsert", 4, 4, direct, try_oplog_metadata_upsert},
     {"fenced_append", 6, 6, direct, fenced_append},
     {"fenced_append_many", 6, 7, direct, fenced_append_many},
+    {"fenced_append_new", 6, 7, direct, fenced_append_new},
     {"fenced_drop_prefix", 5, 5, direct, fenced_drop_prefix},
     {"oplog_trimmed", 2, 2, direct, oplog_trimmed},
     {"fenced_delete", 4, 4, direct, fenced_delete},

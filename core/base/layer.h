@@ -74,6 +74,7 @@ enum class Layer {
   release_asserts,     // a late release is refused beside writes that nothing else asserts
   resend_alone,        // a transaction that resends an entry commits no other writes
   finish_alone,        // nor does one that finishes a job's run again
+  only_new,            // fenced_append_new refuses an entry that is already stored
   key_hidden,          // PostgreSQL: a refusal hides a row's key from a role that cannot read it
   swapped_name,        // PostgreSQL: a table that takes a protected one's name must be protected
   dropped_name,        // PostgreSQL: also if its transaction has dropped the protected one

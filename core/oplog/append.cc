@@ -2,6 +2,7 @@
 
 #include <cstddef>
 
+#include "core/base/layer.h"
 #include "core/base/limit.h"
 #include "core/base/number.h"
 
@@ -22,6 +23,10 @@ const Reason below_trim = {Code::index_conflict, "idx %n of %k has been trimmed"
 const Reason not_the_last = {Code::index_conflict,
                              "log of %k ends at idx %n, which does not match expected_last",
                              "read the entries after expected_last before you append again"};
+const Reason not_new = {
+    Code::index_conflict, "log of %k already has %n of the batch's entries",
+    "if already_stored is true, an earlier try has stored the batch, so do not repeat its other "
+    "writes; otherwise append after the log's last idx"};
 const Reason resent_beside_writes = {
     Code::index_conflict,
     "idx %n of %k was already stored, so this transaction would repeat its other writes",
@@ -67,6 +72,10 @@ EntryVerdict judge_entry(int64_t idx, const LogEnd& end, const Place& place, int
 
 const Reason* judge_expected_last(int64_t expected, const LogEnd& end, bool all_repeats) noexcept {
   return all_repeats || expected == end.last_ever() ? nullptr : &reasons::not_the_last;
+}
+
+const Reason* judge_all_new(int64_t count, int64_t fresh) noexcept {
+  return fresh == count || !layer(Layer::only_new) ? nullptr : &reasons::not_new;
 }
 
 namespace {

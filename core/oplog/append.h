@@ -55,11 +55,16 @@ EntryVerdict judge_entry(int64_t idx, const LogEnd& end, const Place& place, int
 // moot (its first attempt moved the end). Returns nullptr when it does.
 const Reason* judge_expected_last(int64_t expected, const LogEnd& end, bool all_repeats) noexcept;
 
+// The rule of fenced_append_new, which applies after all others: of a batch of `count` entries,
+// `fresh` were not stored before. Returns nullptr if those are all.
+const Reason* judge_all_new(int64_t count, int64_t fresh) noexcept;
+
 namespace reasons {
 extern const Reason other_bytes;
 extern const Reason other_epoch;
 extern const Reason below_trim;
 extern const Reason not_the_last;
+extern const Reason not_new;
 extern const Reason resent_beside_writes;
 }  // namespace reasons
 

@@ -22,7 +22,8 @@ class Append {
   int64_t epoch() const { return append_.owner.claimant.epoch; }
   bool all_stored() const;
   void check_owner();
-  [[noreturn]] void refuse_entry(const Reason& reason, int64_t number);
+  [[noreturn]] void refuse_entry(const Reason& reason, int64_t number,
+                                 Maybe<bool> already_stored = {});
   EntryVerdict judge_place(const NewEntry& entry);
   bool store(const NewEntry& entry);
   int store_run(const NewEntry* entries, int count);
@@ -62,10 +63,11 @@ void Append::check_owner() {
 
 // The owner's own call, for another reason than ownership; so that is looked at again:
 // the successor's entries must not be taken for a conflict.
-void Append::refuse_entry(const Reason& reason, int64_t number) {
+void Append::refuse_entry(const Reason& reason, int64_t number, Maybe<bool> already_stored) {
   check_owner();
   Refusal refusal = refusal_by(found_, append_.owner.name, append_.owner.claimant, reason);
   refusal.number = number;
+  refusal.already_stored = already_stored;
   refuse(refusal);
 }
 
@@ -145,7 +147,7 @@ void Append::begin() {
   }
   if (append_.expected_last.known) {
     write_.exclude_other_sessions();
-    end_ = write_.find_end();
+    end_ = write_.find_end(append_.expected_last.value);
   }
   trimmed_ = append_.expected_last.known ? end_.trimmed : write_.trimmed();
 }
@@ -156,6 +158,10 @@ void Append::end() {
     if (reason != nullptr) {
       refuse_entry(*reason, end_.last_ever());
     }
+  }
+  const Reason* repeated = append_.only_new ? judge_all_new(append_.count, stored_) : nullptr;
+  if (repeated != nullptr) {
+    refuse_entry(*repeated, append_.count - stored_, stored_ == 0);
   }
   if (stored_ == 0) {
     if (append_.hides_resend && !write_.is_bare()) {

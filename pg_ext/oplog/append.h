@@ -13,6 +13,7 @@ struct AppendCall {
   int count = 0;
   Maybe<int64_t> expected_last;
   bool hides_resend = false;  // The caller cannot tell from the result that nothing was stored.
+  bool only_new = false;      // An entry that is already stored fails the call.
 };
 
 // Stores all entries or raises. call: the one that may be all its transaction does

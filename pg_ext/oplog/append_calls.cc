@@ -1,5 +1,5 @@
-// The forms of an append: fenced_append, fenced_append_many, and the rows of INSERT INTO
-// fenced_append.
+// The forms of an append: fenced_append, fenced_append_many, fenced_append_new, and the rows of
+// INSERT INTO fenced_append.
 #include <cstdlib>
 
 #include "core/base/argument.h"
@@ -121,6 +121,22 @@ Maybe<int64_t> read_expected_last(const Arguments& arguments, int argument) {
   return number == -1 ? number : arguments.number(argument, reasons::bad_expected_last);
 }
 
+int64_t append_batch(FunctionCallInfo call, bool only_new) {
+  check_not_doomed();
+  Arguments arguments(call);
+  AppendCall append;
+  append.owner = arguments.write_call();
+  append.only_new = only_new;
+  read_batch(arguments, &append);
+  append.expected_last = read_expected_last(arguments, 6);
+  if (append.count == 0) {
+    check_rights_to_write(append.owner.name.ns);
+    check_mode(append.owner);
+    return 0;
+  }
+  return run_append(call, append);
+}
+
 }  // namespace
 
 FENCE_FUNCTION(fence_pg_append) {
@@ -129,20 +145,9 @@ FENCE_FUNCTION(fence_pg_append) {
   PG_RETURN_INT64(entry.idx);
 }
 
-FENCE_FUNCTION(fence_pg_append_many) {
-  check_not_doomed();
-  Arguments arguments(fcinfo);
-  AppendCall append;
-  append.owner = arguments.write_call();
-  read_batch(arguments, &append);
-  append.expected_last = read_expected_last(arguments, 6);
-  if (append.count == 0) {
-    check_rights_to_write(append.owner.name.ns);
-    check_mode(append.owner);
-    PG_RETURN_INT64(0);
-  }
-  PG_RETURN_INT64(run_append(fcinfo, append));
-}
+FENCE_FUNCTION(fence_pg_append_many) { PG_RETURN_INT64(append_batch(fcinfo, false)); }
+
+FENCE_FUNCTION(fence_pg_append_new) { PG_RETURN_INT64(append_batch(fcinfo, true)); }
 
 void append_row(const NullableDatum* values, int count) {
   NewEntry entry;

@@ -21,11 +21,18 @@ bool is_empty(const OwnTable& whole, const RecordName& name) {
 
 }  // namespace
 
-LogEnd find_log_end(const RecordName& name, const StoredRecord& record) {
+LogEnd find_log_end(const RecordName& name, const StoredRecord& record, int64_t likely_last) {
   LogEnd end;
   if (record.lives) {
     end.trimmed = find_trimmed(name, record);
-    end.last = find_last(name, record, end.trimmed);
+    // A scan compares every item of the index page that is in its range, even if only the first
+    // is fetched.
+    if (likely_last > end.trimmed) {
+      end.last = find_last(name, record, likely_last - 1);
+    }
+    if (end.last < 0) {
+      end.last = find_last(name, record, end.trimmed);
+    }
   }
   return end;
 }

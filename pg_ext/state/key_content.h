@@ -13,7 +13,8 @@ namespace fence {
 struct Sweep;
 
 // Where the log of a key ends; nothing, where it does not live.
-LogEnd find_log_end(const RecordName& name, const StoredRecord& record);
+// likely_last makes the search cheaper if the log reaches that idx, and never changes the result.
+LogEnd find_log_end(const RecordName& name, const StoredRecord& record, int64_t likely_last = -1);
 
 // Removes it, as far as no other transaction is at it. Where what is left might count in a
 // later life of the key, the key must not be deleted. The caller holds Exclusive on the key,

@@ -168,7 +168,9 @@ int64_t OwnedWrite::trimmed() const {
                                                      : record_.trimmed;
 }
 
-LogEnd OwnedWrite::find_end() const { return find_log_end(owner_.name, record_); }
+LogEnd OwnedWrite::find_end(int64_t likely_last) const {
+  return find_log_end(owner_.name, record_, likely_last);
+}
 
 void OwnedWrite::exclude_other_sessions() const {
   hold_lock_in_savepoint(claimant_tag(owner_.name.hash, owner_.claimant), ExclusiveLock);

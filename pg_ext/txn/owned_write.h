@@ -52,8 +52,8 @@ class OwnedWrite {
   // Of what was judged last.
   const StoredRecord& record() const { return record_; }
   int64_t trimmed() const;
-  // Where the log ends, by looking for its last entry.
-  LogEnd find_end() const;
+  // Where the log ends, by looking for its last entry. See find_log_end.
+  LogEnd find_end(int64_t likely_last = -1) const;
 
   // Two sessions of one owner that both need this come one after the other.
   void exclude_other_sessions() const;

@@ -42,6 +42,7 @@ NEEDS_EXTENSION = {
 }
 # The files that need ALTER EXTENSION fence UPDATE, each with what the last release's schema lacks.
 NEEDS_UPDATE = {
+    "append_new": "fenced_append_new",
     "shards_kept": "the default of shard_space",
     "trimmed": "oplog_trimmed",
 }

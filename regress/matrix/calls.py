@@ -113,6 +113,10 @@ LOGS = {
                         stored=f"{ENTRIES} AND idx % 2 = 1",
                         sqlite={"sql": f"fenced_append_many({OWNER}, json_array(2 * $1 - 2,"
                                        " 2 * $1 - 1), fence_blobs('p', 'q'), 2 * $1 - 3)"}),
+    "append new": Call(f"fenced_append_new({OWNER}, ARRAY[$1 - 1], '{{p}}', $1 - 2)", "1", CLAIM,
+                       stored=ENTRIES,
+                       sqlite={"sql": f"fenced_append_new({OWNER}, json_array($1 - 1),"
+                                      " fence_blobs('p'), $1 - 2)"}),
     "insert": Call(f"INSERT INTO fenced_append VALUES ({OWNER}, $1, 'p') RETURNING idx", "$1",
                    CLAIM, stored=ENTRIES),
     "copy": Call(f"copy_entry({OWNER}, $1)", "", CLAIM, stored=ENTRIES,

@@ -13,6 +13,7 @@ WRITES = ["fence_acquire('n', {key})", "try_fence_acquire('n', {key})", "fence_r
           " 'epoch', 1)), {writer})",
           "fenced_append({owner}, 2, 'p')", "fenced_append_text({owner}, 2, 'p')",
           "fenced_append_many({owner}, '{2}', '{p}')", "fenced_drop_prefix({owner}, 1)",
+          "fenced_append_new({owner}, '{3}', '{p}')",
           "fenced_delete({owner})", "fenced_put({owner}, 'x', 'p')",
           "fenced_put_text({owner}, 'x', 'p')", "fenced_remove({owner}, 'x')",
           "fence_assert({owner})", "fence_assert_many('n', jsonb_build_array({key}), 1, {writer})",

@@ -51,6 +51,7 @@ LAYERS = {
     "reader_check": {"(SELECT fence_internal.refuse_stranger(current_user))": "false"},
     "release_asserts": {"PERFORM fence_internal.check_late_release(me, r);": "NULL;"},
     "resend_alone": {"PERFORM fence_internal.note_resend(me, idx);": "NULL;"},
+    "only_new": {"IF stored < cardinality(idxs) THEN me :=": "IF false THEN me :="},
     "finish_alone": {"PERFORM fence_internal.note_repeat(me, NULL)": "PERFORM"},
     "try_snapshot": {"IF fence_internal.changed_hands(me, seen, r) THEN": "IF false THEN"},
     "lock_deadline": {"_shared(fence_internal.deadline_lock(lease_ms)) IS NOT NULL":

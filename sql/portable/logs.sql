@@ -206,6 +206,22 @@ BEGIN
     WHEN 0 THEN 0 ELSE fence_internal.append(me, idxs, payloads, expected_last) END;
 END $$;
 
+CREATE FUNCTION fence.fenced_append_new(namespace text, key text, epoch bigint, writer text,
+  idxs bigint[], payloads bytea[], expected_last bigint DEFAULT NULL)
+RETURNS bigint SECURITY DEFINER LANGUAGE plpgsql AS $$
+DECLARE
+  stored bigint :=
+    fence.fenced_append_many(namespace, key, epoch, writer, idxs, payloads, expected_last);
+  me fence_internal.claimant;
+BEGIN
+  IF stored < cardinality(idxs) THEN
+    me := fence_internal.arguments(namespace, key, epoch, writer);
+    PERFORM fence_internal.refuse_owner(@not_new, me, fence_internal.own(me, idxs, payloads),
+      jsonb_build_object('n', cardinality(idxs) - stored, 'already_stored', stored = 0));
+  END IF;
+  RETURN stored;
+END $$;
+
 CREATE VIEW fence.fenced_append(namespace, key, epoch, writer, idx, payload) AS
 SELECT NULL::text, NULL::text, NULL::bigint, NULL::text, NULL::bigint, NULL::bytea WHERE false;
 COMMENT ON VIEW fence.fenced_append IS

@@ -57,9 +57,10 @@ bool judge_caller(Connection* connection, const AppendCall& call, LogState* log,
 }
 
 void refuse_entry(const Reason* reason, int64_t number, const LogState& log, const AppendCall& call,
-                  Failure* failure) noexcept {
+                  Failure* failure, Maybe<bool> already_stored = {}) noexcept {
   Refusal refusal = ownership_refusal(reason, log.ownership(), call.owner.claimant);
   refusal.number = number;
+  refusal.already_stored = already_stored;
   failure->refuse(refusal);
 }
 
@@ -91,7 +92,11 @@ bool judge_entries(Connection* connection, const AppendCall& call, const LogStat
       return false;
     }
   }
-  return true;
+  const Reason* repeated = call.only_new ? judge_all_new(call.count, *fresh) : nullptr;
+  if (repeated != nullptr) {
+    refuse_entry(repeated, call.count - *fresh, log, call, failure, *fresh == 0);
+  }
+  return repeated == nullptr;
 }
 
 // Above the newest entry every place is free, so all from there on are to be stored.

@@ -16,6 +16,7 @@ struct AppendCall {
   int64_t count = 0;
   Maybe<int64_t> expected_last;
   bool hides_resend = false;  // the caller is not told whether its one entry was new
+  bool only_new = false;      // an entry that is already stored fails the call
 };
 
 // Stores all entries of the call or none. *stored: how many were not there yet.

@@ -1,5 +1,5 @@
-// The scalar forms: fenced_append, fenced_append_many, and fence_blobs, which
-// builds what the latter takes.
+// The scalar forms: fenced_append, fenced_append_many, fenced_append_new, and fence_blobs, which
+// builds the payloads of a batch.
 #include <cstdlib>
 #include <cstring>
 
@@ -188,9 +188,10 @@ bool read_batch(int count, sqlite3_value** values, AppendCall* call, Batch* batc
 }
 
 // (namespace, key, epoch, writer, idxs, payloads[, expected_last])
-bool append_many(Connection* connection, int count, sqlite3_value** values, int64_t* stored,
-                 Failure* failure) noexcept {
+bool append_many(Connection* connection, int count, sqlite3_value** values, bool only_new,
+                 int64_t* stored, Failure* failure) noexcept {
   AppendCall call;
+  call.only_new = only_new;
   Batch batch(connection);
   if (!read_owner_call(connection, values, &call.owner, failure) ||
       !read_batch(count, values, &call, &batch, failure)) {
@@ -201,6 +202,19 @@ bool append_many(Connection* connection, int count, sqlite3_value** values, int6
   call.count = batch.count();
   return call.count == 0 ? run_empty_append(connection, call, failure)
                          : run_append(connection, call, stored, failure);
+}
+
+void answer_batch(sqlite3_context* context, int count, sqlite3_value** values,
+                  bool only_new) noexcept {
+  Connection* connection = connection_of(context);
+  int64_t stored = 0;
+  Failure failure;
+  const CallScope scope(connection, &failure);
+  if (!scope.entered() || !append_many(connection, count, values, only_new, &stored, &failure)) {
+    failure.raise(context);
+    return;
+  }
+  sqlite3_result_int64(context, stored);
 }
 
 void put_length(unsigned char* to, size_t length) noexcept {
@@ -224,15 +238,11 @@ void fenced_append(sqlite3_context* context, int, sqlite3_value** values) {
 }
 
 void fenced_append_many(sqlite3_context* context, int count, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  int64_t stored = 0;
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  if (!scope.entered() || !append_many(connection, count, values, &stored, &failure)) {
-    failure.raise(context);
-    return;
-  }
-  sqlite3_result_int64(context, stored);
+  answer_batch(context, count, values, false);
+}
+
+void fenced_append_new(sqlite3_context* context, int count, sqlite3_value** values) {
+  answer_batch(context, count, values, true);
 }
 
 void fence_blobs(sqlite3_context* context, int count, sqlite3_value** values) {

@@ -33,6 +33,7 @@ CALLS = {
     "fenced_append_text": (OWNER + ["number", "utf8"], ""),
     "insert_fenced_append": ([], ""),
     "fenced_append_many": (OWNER + ["idxs", "payloads", "last"], ""),
+    "fenced_append_new": (OWNER + ["idxs", "payloads", "last"], ""),
     "fence_check": (OWNER, "owner"),
     "fenced_drop_prefix": (OWNER + ["number"], ""),
     "fenced_delete": (OWNER, ""),
@@ -150,7 +151,7 @@ class Contract(Leases, Tables, Model):
         """ZF010, then ZF012; the writer's fingerprint takes the writer's place."""
         kinds, is_a = CALLS[name]
         demand(all(KINDS[kind](value) for kind, value in zip(kinds, given)))
-        demand(name != "fenced_append_many" or len(given[4]) == len(given[5]))
+        demand("idxs" not in kinds or len(given[4]) == len(given[5]))
         demand(name != "fenced_publish" or given[:2] != given[4:6])
         if name == "fence_renew_many":
             given[0] = [listed_owner(element) for element in given[0]]

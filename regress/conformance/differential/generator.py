@@ -17,7 +17,7 @@ OUTSIDE = {
     "fenced_append": 15, "insert_fenced_append": 6, "fenced_append_many": 9, "fence_check": 4,
     "fenced_drop_prefix": 4, "fenced_delete": 4, "fenced_put": 6, "fenced_remove": 5,
     "fenced_publish": 7, "fence_namespace_set": 2, "fence_purge": 1.2, "fence_reset": 2.5,
-    "oplog_trimmed": 2,
+    "oplog_trimmed": 2, "fenced_append_new": 4,
     "oplog_read": 4, "oplog_keys": 3, "BEGIN": 7, "fence_assert": 0.5, "fence_assert_many": 0.3,
     "fence_protect": 1.5, "fence_unprotect": 0.4, "row_insert": 3, "row_ignore": 0.6,
     "row_upsert": 0.6, "row_replace": 0.8, "row_update": 2, "row_update_replace": 0.6,
@@ -30,7 +30,7 @@ OUTSIDE = {
 INSIDE = {
     "fenced_append": 15, "insert_fenced_append": 6, "fenced_append_many": 9, "fence_check": 4,
     "fenced_drop_prefix": 4, "fenced_put": 6, "fenced_remove": 5, "oplog_read": 4, "oplog_keys": 3,
-    "oplog_trimmed": 2,
+    "oplog_trimmed": 2, "fenced_append_new": 4,
     "oplog_status": 1, "COMMIT": 6, "ROLLBACK": 2, "SAVEPOINT": 7, "ROLLBACK TO": 5, "RELEASE": 4,
     "fence_assert": 11, "fence_assert_many": 8, "fence_protect": 0.8, "fence_unprotect": 0.2,
     "row_insert": 10, "row_ignore": 2, "row_upsert": 4, "row_replace": 6, "row_update": 9,

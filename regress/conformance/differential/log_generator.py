@@ -59,6 +59,8 @@ class LogCalls:
         return [*who, idxs, payloads,
                 *self.pick([], [None], [key.last], [self.random.randint(-2, 8)])]
 
+    fenced_append_new = fenced_append_many
+
     def fenced_drop_prefix(self):
         who = self.written()
         last = self.model.key(tuple(who[:2])).last

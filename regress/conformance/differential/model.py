@@ -246,6 +246,11 @@ class Model:
         demand(not stored or expected_last in (None, last), "ZF013", asserted_epoch=epoch)
         return stored
 
+    def fenced_append_new(self, where, epoch, writer, idxs, *rest):
+        stored = self.fenced_append_many(where, epoch, writer, idxs, *rest)
+        demand(stored == len(idxs), "ZF013", asserted_epoch=epoch, already_stored=stored == 0)
+        return stored
+
     fenced_append_text = fenced_append
 
     def fence_check(self, *who):

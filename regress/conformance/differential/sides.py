@@ -195,7 +195,7 @@ def agrees(step, expected, answer):
 def alike(step, one, other):
     """Whether two engines answer the same, to the last word of a message."""
     if isinstance(one, Refusal) and isinstance(other, Refusal) and (
-            step[0] == "fenced_append_many" and one.message[:5] == "ZF010"):
+            step[0] in ("fenced_append_many", "fenced_append_new") and one.message[:5] == "ZF010"):
         return one.detail == other.detail  # arrays are not JSON text: each is told its own
     if code_of(one) == code_of(other) == "ZF016" and "could not wait" in f"{one}{other}":
         return one.detail == other.detail  # only SQLite cannot wait in a transaction

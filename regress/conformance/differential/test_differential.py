@@ -99,6 +99,7 @@ OUTCOMES = {
     "fence_assert_keys": {"none", "ZF010", "ZF012"},
     "insert_fenced_append": OWNER | {"none", "ZF013"},
     "fenced_append_many": OWNER | {"some", "ZF013"},
+    "fenced_append_new": {"some", "ZF001", "ZF010", "ZF013"},
     "fence_check": OWNER | {"true"},
     "fenced_drop_prefix": OWNER | {"some"},
     "fenced_delete": OWNER | {"some"},

@@ -98,6 +98,7 @@ STEPS = [
 KEY_CALLS = [
     f"oplog_metadata_upsert({OWNER})", f"fenced_append({OWNER}, 1, 'p')",
     f"fenced_append({OWNER}, 1, 'p')", f"fenced_append_many({OWNER}, '{{2}}', '{{p}}')",
+    f"fenced_append_new({OWNER}, '{{9}}', '{{p}}')",
     f"fenced_put({OWNER}, 'v', 'p'); SELECT * FROM fence.oplog_status",
     f"fenced_remove({OWNER}, 'v')", f"fenced_drop_prefix({OWNER}, 1)", f"fence_check({OWNER})",
     f"fence_assert({OWNER}); UPDATE job SET mood = 'calm' WHERE id LIKE 'k'",

@@ -35,6 +35,7 @@ BEGIN ATOMIC
     ('fenced_append',              'write', true,  true),
     ('fenced_append_text',         'write', true,  true),
     ('fenced_append_many',         'write', true,  true),
+    ('fenced_append_new',          'write', true,  true),
     ('fenced_drop_prefix',         'write', true,  true),
     ('fenced_delete',              'write', true,  true),
     ('fenced_put',                 'write', true,  true),

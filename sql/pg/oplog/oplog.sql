@@ -31,6 +31,11 @@ RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_append_many';
 COMMENT ON FUNCTION fence.fenced_append_many(text, text, bigint, text, bigint[], bytea[], bigint) IS
 'Stores a batch of log entries, all or none, and returns the number of new ones. Raises ZF013 unless the log ends at expected_last (-1 for an empty log, NULL to skip the check). Other errors are those of fenced_append.';
 
+CREATE FUNCTION fence.fenced_append_new(namespace text, key text, epoch bigint, writer text, idxs bigint[], payloads bytea[], expected_last bigint DEFAULT NULL)
+RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_append_new';
+COMMENT ON FUNCTION fence.fenced_append_new(text, text, bigint, text, bigint[], bytea[], bigint) IS
+'Stores a batch of log entries like fenced_append_many, and returns their number. Raises ZF013 if any of them is already stored, so that a repeat of its transaction fails. The detail has already_stored true if all of them are. Other errors are those of fenced_append_many.';
+
 CREATE FUNCTION fence.oplog_read(namespace text, key text, from_idx bigint DEFAULT 0, to_idx bigint DEFAULT NULL, max bigint DEFAULT NULL)
 RETURNS TABLE(idx bigint, epoch bigint, payload bytea) STABLE LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_read';
 COMMENT ON FUNCTION fence.oplog_read(text, text, bigint, bigint, bigint) IS
