@@ -18,8 +18,8 @@ namespace fence {
 // A new SQL function needs its name here, under the folder that defines it, and a row below.
 using SqlFunction = void(sqlite3_context*, int, sqlite3_value**);
 // shard/
-SqlFunction shard_space_create, shard_of_key, shard_release, shard_rebalance, executor_register,
-    executor_renew, executor_deregister, fence_shard;
+SqlFunction shard_space_create, shard_of_key, shard_release, shard_rebalance, shard_depose,
+    shard_revision, executor_register, executor_renew, executor_deregister, fence_shard;
 // oplog/
 SqlFunction fence_fingerprint, fence_check, fence_blobs, oplog_metadata_upsert,
     oplog_metadata_upsert_many, try_oplog_metadata_upsert, fenced_append, fenced_append_many,
@@ -112,6 +112,8 @@ constexpr struct {
     {"shard_of", 2, 2, direct, shard_of_key},
     {"shard_release", 3, 3, direct, shard_release},
     {"shard_rebalance", 1, 1, direct, shard_rebalance},
+    {"shard_depose", 2, 2, direct, shard_depose},
+    {"shard_revision", 1, 1, direct, shard_revision},
     {"executor_register", 4, 5, direct, executor_register},
     {"executor_renew", 2, 4, direct, executor_renew},
     {"executor_deregister", 2, 2, direct, executor_deregister},

@@ -8044,6 +8044,8 @@ BEGIN ATOMIC
     ('executor_deregister',        'write', true,  false),
     ('shard_release',              'write', true,  false),
     ('shard_rebalance',            'write', false, false),
+    ('shard_depose',               'write', true,  false),
+    ('shard_revision',             'write', false, false),
     ('shard_of',                   'read',  true,  false),
     ('fence_shard',                'read',  true,  false),
     ('shard_assignments',          'read',  false, false),
@@ -10101,6 +10103,12 @@ LANGUAGE sql AS $$SELECT fence_internal.lacks('shard_release')::text::bigint$$;
 CREATE OR REPLACE FUNCTION fence.shard_rebalance(space text)
 RETURNS bigint
 LANGUAGE sql AS $$SELECT fence_internal.lacks('shard_rebalance')::text::bigint$$;
+CREATE OR REPLACE FUNCTION fence.shard_depose(space text, shard integer)
+RETURNS boolean
+LANGUAGE sql AS $$SELECT fence_internal.lacks('shard_depose')::text::boolean$$;
+CREATE OR REPLACE FUNCTION fence.shard_revision(space text)
+RETURNS bigint
+LANGUAGE sql AS $$SELECT fence_internal.lacks('shard_revision')::text::bigint$$;
 COMMENT ON FUNCTION fence.fence_distribute() IS 'Requires the extension (ZF012).';
 COMMENT ON FUNCTION fence.fence_install() IS
 'Completes a schema-only copy by registering each table that has the triggers of fence_protect,'
@@ -10413,6 +10421,8 @@ COMMENT ON FUNCTION fence.executor_renew(text, text, jsonb,
 COMMENT ON FUNCTION fence.executor_deregister(text, text) IS 'Requires the extension (ZF012).';
 COMMENT ON FUNCTION fence.shard_release(text, text, jsonb) IS 'Requires the extension (ZF012).';
 COMMENT ON FUNCTION fence.shard_rebalance(text) IS 'Requires the extension (ZF012).';
+COMMENT ON FUNCTION fence.shard_depose(text, integer) IS 'Requires the extension (ZF012).';
+COMMENT ON FUNCTION fence.shard_revision(text) IS 'Requires the extension (ZF012).';
 COMMENT ON VIEW fence.shard_assignments IS
 'Owner and epoch of each shard, with executors and writers as fingerprints; epoch is NULL if the'
   ' shard never had an owner. remaining_ms is the time left on the owner''s lease (NULL if it was'

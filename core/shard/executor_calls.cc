@@ -44,6 +44,12 @@ const Reason* release_listed_shards(const WriterHash& id, const int* shards, int
   if (const Reason* refused = find_running(id, now_ms, *space, &self)) {
     return refused;
   }
+  // If settle() returned an overdue one to a lone executor, this release would leave it ownerless.
+  for (int i = 0; i < count; ++i) {
+    if (Shard* shard = deposed_shard_of(self, shards[i], space)) {
+      shard->since_ms = now_ms;
+    }
+  }
   settle(now_ms, space);  // afterwards, it would return a shard that nobody else can take
   *released = release_shards(self, shards, count, now_ms, space);
   return nullptr;

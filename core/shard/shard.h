@@ -21,7 +21,8 @@ struct Shard {
   // minted next lies above it.
   int64_t seen = -1;
   int owner = no_executor;  // index among the executors of its space
-  // Who is to have it: its owner was asked to give it back. no_executor: nobody.
+  // Who is to have it: its owner was asked to give it back. no_executor: nobody. It is the owner
+  // itself if the shard was deposed, because the receiver is then chosen when the shard moves.
   int next = no_executor;
   // When it lost its owner, or its owner learned of the recall (see recall_time_ms()).
   int64_t since_ms = 0;

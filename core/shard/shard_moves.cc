@@ -54,6 +54,27 @@ void announce_recalls(int executor, int64_t now_ms, ShardSpace* space) noexcept 
   }
 }
 
+bool is_deposed(const Shard& shard) noexcept {
+  return shard.owner != no_executor && shard.next == shard.owner;
+}
+
+Shard* deposed_shard_of(int executor, int number, ShardSpace* space) noexcept {
+  Shard* shard = number >= 0 && number < space->shard_count ? &space->shards[number] : nullptr;
+  return shard != nullptr && shard->owner == executor && is_deposed(*shard) ? shard : nullptr;
+}
+
+bool move_deposed(int64_t now_ms, Shard* shard, ShardSpace* space) noexcept {
+  const int from = shard->owner;
+  const int other = least_loaded(*space, now_ms, from);
+  const int to = other != no_executor ? other : from;
+  if (!give(to, shard, space)) {
+    return false;
+  }
+  --space->executors[from].load;
+  ++space->executors[to].load;
+  return true;
+}
+
 // The epoch rises only with the next owner, or each handover would use two. Until then judge_shard
 // refuses every claim, so the former owner cannot take new keys.
 void take_away(int64_t now_ms, Shard* shard, ShardSpace* space) noexcept {
@@ -168,7 +189,11 @@ void find_excess(int64_t now_ms, ShardSpace* space) noexcept {
 }
 
 // One that is on its way to somebody who has too many goes elsewhere, or stays with its owner.
+// A deposed one leaves its owner anyway.
 void redirect(int64_t now_ms, Shard* shard, ShardSpace* space) noexcept {
+  if (is_deposed(*shard)) {
+    return;
+  }
   const int to = least_loaded(*space, now_ms, no_executor);
   if (to == shard->owner) {
     forget_request(shard, space);

@@ -20,6 +20,13 @@ void ask_back(int64_t now_ms, int next, Shard* shard, ShardSpace* space) noexcep
 int64_t recall_time_ms(const Shard& shard, int64_t now_ms, const ShardSpace& space) noexcept;
 // Starts revoke_ms for the recalls that the executor is about to be told of.
 void announce_recalls(int executor, int64_t now_ms, ShardSpace* space) noexcept;
+// Whether it was recalled by depose_shard(). Nothing but a move ends such a recall.
+bool is_deposed(const Shard& shard) noexcept;
+// The shard of that number if it exists, is deposed and belongs to the executor, or else nullptr.
+Shard* deposed_shard_of(int executor, int number, ShardSpace* space) noexcept;
+// Gives a deposed shard to the other executor with the lowest load, or else to its owner again.
+// The loads must have been counted. Returns what give() does.
+bool move_deposed(int64_t now_ms, Shard* shard, ShardSpace* space) noexcept;
 void forget_request(Shard* shard, ShardSpace* space) noexcept;
 void drop_requests_for(int executor, ShardSpace* space) noexcept;
 

@@ -86,7 +86,7 @@ void note_previous(const Registration& registration, int owner, ShardSpace* spac
 void take_over(int old, int self, ShardSpace* space) noexcept {
   for (int i = 0; i < space->shard_count; ++i) {
     Shard* shard = &space->shards[i];
-    if (shard->owner == old && shard->next == no_executor) {
+    if (shard->owner == old && (shard->next == no_executor || is_deposed(*shard))) {
       give(self, shard, space);
     } else if (shard->owner == old && !give(shard->next, shard, space)) {
       forget_request(shard, space);

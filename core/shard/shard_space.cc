@@ -81,9 +81,12 @@ bool is_overdue(const Shard& shard, int64_t revoke_ms, int64_t now_ms) noexcept 
 }  // namespace
 
 void hand_over(int64_t now_ms, ShardSpace* space) noexcept {
+  count_loads(space);
   for (int i = 0; i < space->shard_count; ++i) {
     Shard* shard = &space->shards[i];
-    if (is_overdue(*shard, space->revoke_ms, now_ms) && !give(shard->next, shard, space)) {
+    if (is_overdue(*shard, space->revoke_ms, now_ms) &&
+        !(is_deposed(*shard) ? move_deposed(now_ms, shard, space)
+                             : give(shard->next, shard, space))) {
       forget_request(shard, space);
     }
   }
@@ -163,6 +166,25 @@ void settle(int64_t now_ms, ShardSpace* space) noexcept {
   give_out(now_ms, space);
 }
 
+Maybe<int64_t> settled_revision(int64_t now_ms, ShardSpace* copy) noexcept {
+  const int64_t stored = copy->revision;
+  settle(now_ms, copy);
+  return copy->revision == stored ? Maybe<int64_t>(stored) : Maybe<int64_t>();
+}
+
+bool depose_shard(int number, int64_t now_ms, ShardSpace* space) noexcept {
+  Shard* shard = &space->shards[number];
+  const bool owned = shard->owner != no_executor;
+  // Unlike a rebalance, this does not wait until the owner is told, because the owner may hang.
+  const int64_t since_ms = shard->next != no_executor ? std::min(shard->since_ms, now_ms) : now_ms;
+  if (owned && can_mint(*shard) && !(is_deposed(*shard) && since_ms == shard->since_ms)) {
+    ask_back(since_ms, shard->owner, shard, space);
+  }
+  // Settling first could give the shard to a successor, which would then be deposed.
+  settle(now_ms, space);
+  return owned;
+}
+
 int64_t next_due_ms(const ShardSpace& space, int64_t now_ms) noexcept {
   int64_t due = now_ms < space.withheld_until_ms ? space.withheld_until_ms : INT64_MAX;
   for (int i = 0; i < space.executor_count; ++i) {
@@ -193,7 +215,7 @@ int release_shards(int self, const int* shards, int count, int64_t now_ms,
       continue;
     }
     Shard* shard = &space->shards[shards[i]];
-    if (shard->owner != self || !can_mint(*shard)) {
+    if (shard->owner != self || !can_mint(*shard) || is_deposed(*shard)) {
       continue;
     }
     ++released;
@@ -206,6 +228,11 @@ int release_shards(int self, const int* shards, int count, int64_t now_ms,
     } else if (to != wanted) {
       ++space->executors[to].load;
     }
+  }
+  // These come last, because one may return to its owner, and the list may name it twice.
+  for (int i = 0; i < count; ++i) {
+    Shard* shard = deposed_shard_of(self, shards[i], space);
+    released += shard != nullptr && move_deposed(now_ms, shard, space) ? 1 : 0;
   }
   return released;
 }

@@ -109,6 +109,17 @@ const Reason* register_executor(const Registration& registration, int64_t now_ms
 // epoch cannot rise stays where it is.
 void settle(int64_t now_ms, ShardSpace* space) noexcept;
 
+// shard_revision: the space's revision, or nothing if settle() would raise it now. It settles the
+// space to find out, so the caller must not store that. Before next_due_ms() no call is needed.
+// After it, often nothing is due, because a renewal that only extends its lease leaves that time.
+Maybe<int64_t> settled_revision(int64_t now_ms, ShardSpace* copy) noexcept;
+
+// shard_depose: recalls the shard, whose number must be one of the space, and does what settle()
+// does. The shard moves at its release or revoke_ms from now, to the other executor that then has
+// the fewest. Without one, its owner gets it at a new epoch. A recall that is already counting
+// keeps its time. Returns whether the shard had an owner.
+bool depose_shard(int number, int64_t now_ms, ShardSpace* space) noexcept;
+
 // When there will be something to settle() if nothing happens until then.
 int64_t next_due_ms(const ShardSpace& space, int64_t now_ms) noexcept;
 

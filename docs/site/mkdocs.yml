@@ -91,6 +91,7 @@ nav:
       - docs/operations/managed.md
       - docs/operations/monitoring.md
       - docs/operations/troubleshooting.md
+      - docs/operations/executors.md
       - docs/operations/privileges.md
       - docs/operations/eviction.md
       - docs/operations/failover.md

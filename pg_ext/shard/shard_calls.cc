@@ -1,5 +1,5 @@
-// shard_space_create, shard_of, shard_release, shard_rebalance: the space as a whole.
-// fence_shard is shard_of without a space.
+// The calls about a space as a whole: shard_space_create, shard_of, shard_release, shard_rebalance,
+// shard_depose and shard_revision. fence_shard is shard_of without a space.
 #include "core/base/argument.h"
 #include "core/base/layer.h"
 #include "core/hash/ring_hash.h"
@@ -152,6 +152,49 @@ FENCE_FUNCTION(fence_pg_rebalance) {
   finish_space(now_ms, &loaded);
   evict_earlier_shard_owners(space, loaded.space.shard_count);
   PG_RETURN_INT64(pending);
+}
+
+// (space, shard) -> whether it had an owner
+FENCE_FUNCTION(fence_pg_shard_depose) {
+  check_not_doomed();
+  const Arguments arguments(fcinfo);
+  const std::string_view space = read_space_name(arguments);
+  const int shard = arguments.is_null(1) ? -1 : DatumGetInt32(arguments.datum(1));
+  if (shard < 0) {
+    arguments.refuse(reasons::bad_shard_number);
+  }
+  begin_space_call(space);
+  lock_space(space);
+  wait_for_leases(space, {}, {});
+  int64_t now_ms = 0;
+  LoadedSpace loaded = load_locked_space(space, &now_ms);
+  if (shard >= loaded.space.shard_count) {
+    raise_error(reasons::bad_shard, loaded.space.shard_count);
+  }
+  const bool owned = depose_shard(shard, now_ms, &loaded.space);
+  finish_space(now_ms, &loaded);
+  PG_RETURN_BOOL(owned);
+}
+
+// (space) -> the revision, or NULL if a renewal would change it
+FENCE_FUNCTION(fence_pg_shard_revision) {
+  const Arguments arguments(fcinfo);
+  const std::string_view space = read_space_name(arguments);
+  check_may_see_space(space);
+  const SpaceRow row = find_space(space);
+  if (is_out_of_date(row)) {
+    PG_RETURN_NULL();
+  }
+  const int64_t now_ms = boottime_ms();
+  if (now_ms < row.due_ms) {
+    PG_RETURN_INT64(row.revision);
+  }
+  FreshSnapshot fresh;
+  LoadedSpace loaded = load_space(space, row, fresh.get());
+  fresh.end();
+  const Maybe<int64_t> revision = settled_revision(now_ms, &loaded.space);
+  fcinfo->isnull = !revision.known;
+  PG_RETURN_INT64(revision.value);
 }
 
 namespace {

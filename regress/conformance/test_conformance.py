@@ -35,6 +35,7 @@ NEEDS_EXTENSION = {
     "shards_arguments": "shards",
     "shards_assert": "shards",
     "shards_claims": "shards",
+    "shards_depose": "shards",
     "shards_kept": "shards",
     "shards_types": "shards",
     "sweep_extension": "modes, shards, and ZF012 for fence_sweep inside a block",
@@ -43,6 +44,7 @@ NEEDS_EXTENSION = {
 # The files that need ALTER EXTENSION fence UPDATE, each with what the last release's schema lacks.
 NEEDS_UPDATE = {
     "append_new": "fenced_append_new",
+    "shards_depose": "shard_depose and shard_revision",
     "shards_kept": "the default of shard_space",
     "trimmed": "oplog_trimmed",
 }

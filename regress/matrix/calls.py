@@ -239,6 +239,11 @@ SHARDS = {
     "rebalance": Call("shard_rebalance($ns || $1)", "1", needs=ALONE,
                       each=REGISTERED.replace("$ns", "$ns || $1")
                       + "; SELECT executor_register($ns || $1, $a, $b, 'other')"),
+    "depose shard": Call("shard_depose($ns, 0)", TRUE, needs=ALONE,
+                         setup=REGISTERED.replace("3600000", "3600000, 0"),
+                         stored="epoch FROM shard_assignments WHERE space = $ns AND shard = 0"),
+    # Creating the space again makes each call read all of it.
+    "revision": Call("shard_revision($ns)", "2", f"{REGISTERED}; {SPACE}"),
     # The shard goes back and forth between two executors.
     "release shard": Call("shard_release($ns, CASE $1 % 2 WHEN 1 THEN $b ELSE $a END, '[0]')", "1",
                           f"{REGISTERED}; SELECT executor_register($ns, $a, $b, 'other')",

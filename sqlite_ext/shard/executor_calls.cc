@@ -1,4 +1,5 @@
-// The calls of executors: executor_register, shard_release, executor_deregister.
+// The calls of executors: executor_register, shard_release, executor_deregister, shard_rebalance
+// and shard_depose.
 #include "core/shard/executor_calls.h"
 
 #include "core/base/argument.h"
@@ -186,6 +187,32 @@ void shard_rebalance(sqlite3_context* context, int, sqlite3_value** values) {
     return;
   }
   sqlite3_result_int(context, pending);
+}
+
+// (space, shard): whether it had an owner.
+void shard_depose(sqlite3_context* context, int, sqlite3_value** values) {
+  Connection* connection = connection_of(context);
+  Arena arena;
+  std::string_view space;
+  int64_t shard = 0;
+  bool owned = false;
+  Failure failure;
+  const CallScope scope(connection, &failure);
+  const auto act = [&](LoadedSpace* loaded, Failure* refused) {
+    if (shard >= loaded->space.shard_count) {
+      refused->refuse(reasons::bad_shard, loaded->space.shard_count);
+      return false;
+    }
+    owned = depose_shard(static_cast<int>(shard), loaded->now_ms, &loaded->space);
+    return true;
+  };
+  if (!scope.entered() || !read_name(values[0], reasons::bad_space, &space, &failure) ||
+      !read_number(values[1], reasons::bad_shard_number, &shard, &failure) ||
+      !change_space(connection, space, &arena, act, &failure)) {
+    failure.raise(context);
+    return;
+  }
+  sqlite3_result_int(context, owned ? 1 : 0);
 }
 
 }  // namespace fence

@@ -1,4 +1,5 @@
-// The calls about a space itself: shard_space_create, shard_of. fence_shard needs no space.
+// The calls about a space itself: shard_space_create, shard_of and shard_revision. fence_shard
+// needs no space.
 #include "core/base/argument.h"
 #include "core/hash/ring_hash.h"
 #include "sqlite_ext/base/row.h"
@@ -72,7 +73,49 @@ bool create_locked(Connection* connection, const StoredSpace& wanted, Failure* f
          insert_space(connection, control.seal_key, space, boot_ms(), failure);
 }
 
+bool read_revision(Connection* connection, std::string_view name, Maybe<int64_t>* revision,
+                   Failure* failure) noexcept {
+  Control control;
+  StoredSpace space;
+  if (!look_at_control(connection, &control, failure) ||
+      !read_space(connection, control.seal_key, name, &space, failure)) {
+    return false;
+  }
+  if (boot_ms() < space.due_ms) {
+    *revision = space.revision;
+    return true;
+  }
+  // An unfinished statement keeps one snapshot for the others, whose rows must agree.
+  Use snapshot(connection, Sql::read_control);
+  if (!snapshot.step()) {
+    refuse_missing_row(connection, snapshot.rc(), failure);
+    return false;
+  }
+  Arena arena;
+  LoadedSpace loaded;
+  if (!load_space(connection, control.seal_key, name, &arena, &loaded, failure)) {
+    return false;
+  }
+  *revision = settled_revision(loaded.now_ms, &loaded.space);
+  return true;
+}
+
 }  // namespace
+
+// (space): the revision, or NULL if a renewal would change it.
+void shard_revision(sqlite3_context* context, int, sqlite3_value** values) {
+  Connection* connection = connection_of(context);
+  std::string_view name;
+  Maybe<int64_t> revision;
+  Failure failure;
+  const CallScope scope(connection, &failure, WhenDoomed::answered, Intent::asks);
+  if (!scope.entered() || !read_name(values[0], reasons::bad_space, &name, &failure) ||
+      !read_revision(connection, name, &revision, &failure)) {
+    failure.raise(context);
+  } else if (revision.known) {
+    sqlite3_result_int64(context, revision.value);
+  }
+}
 
 void shard_space_create(sqlite3_context* context, int count, sqlite3_value** values) {
   Connection* connection = connection_of(context);

@@ -50,8 +50,8 @@ bool read_own_shards(Connection* connection, const SealKey& seal_key, const Stor
                      const WriterHash& owner, Arena* arena, OwnShards* own,
                      Failure* failure) noexcept;
 
-// All of it, under main's write lock. Says what time it is: where that of the space is one of
-// another life of the machine, all leases begin again.
+// All of it, in one snapshot, and under main's write lock if it is to be stored. Says what time it
+// is: where that of the space is one of another life of the machine, all leases begin again.
 // A damaged row is ZF019 and not ZF020, because these calls have no caller's transaction to doom.
 bool load_space(Connection* connection, const SealKey& seal_key, std::string_view name,
                 Arena* arena, LoadedSpace* loaded, Failure* failure) noexcept;

@@ -44,6 +44,7 @@ CHANGES = [
     f"executor_register('s', '{A}', '{A}', 'a')",
     f"executor_renew('s', '{A}')",
     "shard_rebalance('s')",
+    "shard_depose('s', 1)",
     f"shard_release('s', '{A}', '[0]')",
     f"executor_deregister('s', '{A}')",
     "delegation_scope_set('files', 'external')",

@@ -27,6 +27,7 @@ LONG = [
     f"SELECT executor_register('s', '{W}', '{W}', 'here')",
     f"SELECT executor_renew('s', '{W}')",
     "SELECT shard_rebalance('s')",
+    "SELECT shard_depose('s', 0)",
     "SELECT count(*) FROM fence_doctor",
     f"SELECT shard_release('s', '{W}', :idxs)",
     f"SELECT executor_deregister('s', '{W}')",

@@ -67,6 +67,8 @@ BEGIN ATOMIC
     ('executor_deregister',        'write', true,  false),
     ('shard_release',              'write', true,  false),
     ('shard_rebalance',            'write', false, false),
+    ('shard_depose',               'write', true,  false),
+    ('shard_revision',             'write', false, false),
     ('shard_of',                   'read',  true,  false),
     ('fence_shard',                'read',  true,  false),
     ('shard_assignments',          'read',  false, false),

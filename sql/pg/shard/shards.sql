@@ -42,6 +42,17 @@ RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_rebalance';
 COMMENT ON FUNCTION fence.shard_rebalance(text) IS
 'Spreads the shards evenly over the live executors with the fewest moves, and returns the number that are moving. A shard with a live owner is recalled first, and moves when it is released, when the lease expires, or revoke_ms after its owner was told. It also evicts the paused transactions of former owners. Raises ZF012 for an unknown space or inside a transaction block.';
 
+CREATE FUNCTION fence.shard_depose(space text, shard integer)
+RETURNS boolean LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_shard_depose';
+COMMENT ON FUNCTION fence.shard_depose(text, integer) IS
+'Recalls a shard from its owner, and returns whether it had one. The shard moves when it is released or revoke_ms after this call, to the other executor with the fewest shards. If there is none, the owner gets it again at a new epoch. Raises ZF010 if the space has no such shard, and ZF012 for an unknown space or inside a transaction block.';
+
+-- It is VOLATILE so that pgpool-II sends it to the primary, whose clock the leases run on.
+CREATE FUNCTION fence.shard_revision(space text)
+RETURNS bigint LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_shard_revision';
+COMMENT ON FUNCTION fence.shard_revision(text) IS
+'Returns the revision of a shard space as executor_renew reports it, or NULL if a change is due, such as the end of an expired lease. An executor should renew if the result differs from that of its last renewal. It writes nothing. Raises ZF012 for an unknown space.';
+
 CREATE FUNCTION fence_internal.assignments()
 RETURNS TABLE(space text, shard integer, epoch bigint, executor text, writer text, address text, remaining_ms bigint, ownerless_ms bigint,
   revoke_ms bigint, next text, mark bigint, claimant_mark bigint) LANGUAGE c AS 'MODULE_PATHNAME', 'fence_pg_assignments';
