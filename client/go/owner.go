@@ -27,9 +27,9 @@ type Owner struct {
 	calls     context.Context // ends with the ownership or the work, and stops the calls under way
 	stopCalls context.CancelFunc
 
-	appending sync.Mutex
-	last      atomic.Int64 // the log's highest idx
-	watched   atomic.Bool  // see watch
+	appending chan struct{} // see lockLog
+	last      atomic.Int64  // the log's highest idx
+	watched   atomic.Bool   // see watch
 
 	clock   *stallClock // an opened key has its shard's
 	working atomic.Bool // a leader's or a shard's work runs
@@ -56,7 +56,8 @@ type Owner struct {
 func newOwner(ctx, calls context.Context, r request, won standing, sent instant) *Owner {
 	o := &Owner{name: r.name, epoch: won.Epoch, writer: func() string { return won.Writer },
 		maxHold: r.maxHold, job: r.job, shard: r.shard, parent: r.parent, resumes: r.resumes,
-		began: sent, answered: make(chan struct{}), stopWork: func(error) {}}
+		began: sent, answered: make(chan struct{}), stopWork: func(error) {},
+		appending: make(chan struct{}, 1)}
 	if o.parent != nil {
 		o.clock = o.parent.clock
 	} else if o.clock = (&stallClock{last: now()}); r.idle {

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 )
 
+const appendEntry = "SELECT fence.fenced_append($1, $2, $3, $4, $5, $6)"
+
 // Entry is one entry of a key's log.
 type Entry struct {
 	Idx     int64  // The entry's position in the log
@@ -20,8 +22,11 @@ type Entry struct {
 // sends the entry again, which the database stores once. If that gets no reply either, the error
 // is ErrUnknownOutcome, and the owner ends because it no longer knows where its log ends.
 func (o *Owner) Append(ctx context.Context, payload []byte) (int64, error) {
-	o.appending.Lock()
-	defer o.appending.Unlock()
+	unlock, err := o.lockLog(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer unlock()
 	ctx, done := o.inTurn(ctx)
 	defer done()
 	if loss := o.Err(); loss != nil {
@@ -34,11 +39,10 @@ func (o *Owner) Append(ctx context.Context, payload []byte) (int64, error) {
 	next := o.last.Load() + 1
 	s, lost, values := o.name.session, o.calls.Done(), o.with(next, payload)
 	var attempts atomic.Int32 // that may have stored it
-	_, err := queued(ctx, s, s.deadline, lost, func(ctx context.Context) (int64, error) {
+	_, err = queued(ctx, s, s.deadline, lost, func(ctx context.Context) (int64, error) {
 		attempts.Add(1)
 		s.letRenewalFirst()
-		idx, err := commit[int64](ctx, s, s.db,
-			"SELECT fence.fenced_append($1, $2, $3, $4, $5, $6)", values...)
+		idx, err := commit[int64](ctx, s, s.db, appendEntry, values...)
 		if isReadOnly(err) {
 			attempts.Add(-1)
 		}
@@ -62,6 +66,58 @@ func (o *Owner) Append(ctx context.Context, payload []byte) (int64, error) {
 		o.lose(err)
 	}
 	return 0, err
+}
+
+// AppendWith commits an entry together with the writes of work, all or none, and returns its idx.
+// It is Transact with the entry appended first, so the rules and errors are those of Transact.
+// After ErrUnknownOutcome the owner ends, because it no longer knows where its log ends.
+//
+// The owner's other appends and Trim wait until it returns, so work must not call them. It may
+// call PutTx and TrimTx.
+func (o *Owner) AppendWith(ctx context.Context, payload []byte,
+	work func(*sql.Tx) error) (int64, error) {
+	// The lock comes before the transaction, as in Append, or the two could wait for each other.
+	unlock, err := o.lockLog(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer unlock()
+	if payload == nil {
+		payload = []byte{} // not NULL
+	}
+	next, worked := o.last.Load()+1, false
+	err = o.Transact(ctx, func(tx *sql.Tx) error {
+		err := o.change(ctx, tx, func(ctx context.Context, on querier) error {
+			_, err := value[int64](ctx, o.name.session, on, appendEntry, o.with(next, payload)...)
+			return err
+		})
+		if err == nil {
+			err = work(tx)
+		}
+		worked = err == nil
+		return err
+	})
+	if err == nil {
+		o.last.Store(next)
+		return next, nil
+	} else if worked && errors.Is(err, ErrUnknownOutcome) {
+		o.lose(err)
+	}
+	return 0, err
+}
+
+// lockLog waits until no other call of this owner may move the end of the log.
+func (o *Owner) lockLog(ctx context.Context) (unlock func(), _ error) {
+	ctx, cancel := o.pastStop(ctx)
+	defer cancel()
+	select {
+	case o.appending <- struct{}{}:
+		return func() { <-o.appending }, nil
+	case <-o.calls.Done():
+		return nil, cmp.Or(o.Err(), o.calls.Err())
+	case <-ctx.Done():
+		return nil, cmp.Or(o.Err(), ctx.Err())
+	}
 }
 
 // Read calls visit for each entry of the key's log whose idx is at least from, until visit returns
@@ -134,8 +190,11 @@ func (o *Owner) requireTrimmed(ctx context.Context, idx int64) error {
 // number. The next Append continues after the last idx, even if no entry is left. The errors are
 // those of Put.
 func (o *Owner) Trim(ctx context.Context, through int64) (int64, error) {
-	o.appending.Lock() // an entry that is trimmed cannot be sent again
-	defer o.appending.Unlock()
+	unlock, err := o.lockLog(ctx) // an entry that is trimmed cannot be sent again
+	if err != nil {
+		return 0, err
+	}
+	defer unlock()
 	return o.trim(ctx, nil, through)
 }
 
