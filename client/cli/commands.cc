@@ -79,7 +79,9 @@ const std::vector<Command> commands = {
     {"depose", "NAMESPACE KEY [EPOCH]", "", depose, "end the current ownership of a key",
      "The owner's later writes are refused, and the first waiter can take the key at once. With "
      "EPOCH, does nothing unless that is the key's epoch, so a successor is never deposed by "
-     "mistake. Exits with status 1 if it deposed no owner. It needs no FENCE_WRITER."},
+     "mistake. If the namespace is bound to a shard space, recalls the key's whole shard instead, "
+     "and names it; EPOCH is then the shard's. Exits with status 1 if it deposed no owner. It "
+     "needs no FENCE_WRITER."},
     {"sweep", "NAMESPACE", "oJ", sweep, "remove old keys that hold no data",
      "Removes the keys that were last acquired, released or deposed at least --older-than ago, and "
      "prints their number. A key stays if it has values or a log, if its lease ended less than "

@@ -28,6 +28,41 @@ Exit show_answer(const Arguments& arguments, std::vector<std::string> columns, c
 // SQLite has one writer a file, so no earlier owner's write is open behind a claim.
 constexpr const char* check_on_sqlite = "SELECT fence_check($1, $2, $3, $4)";
 
+// NULL unless the namespace is bound to one.
+Value shard_space_of(const Database& database, const Value& ns) {
+  const std::string sql =
+      "SELECT shard_space FROM " + database.qualified("fence_namespaces") + " WHERE namespace = $1";
+  Result found;
+  is_known_empty([&] { return found = read_primary(database, sql, {ns}); });
+  return found.value();
+}
+
+Exit depose_shard(const Arguments& arguments, const Database& database, const Value& space,
+                  const Value& key, const Value& epoch) {
+  const Value shard =
+      read_primary(database, "SELECT " + database.qualified("shard_of($1, $2)"), {space, key})
+          .value();
+  const std::string find = "SELECT epoch FROM " + database.qualified("shard_assignments") +
+                           " WHERE space = $1 AND shard = $2 AND executor IS NOT NULL";
+  const Value current =
+      epoch.is_null() ? Value() : read_primary(database, find, {space, shard}).value();
+  const bool applies =
+      epoch.is_null() || (!current.is_null() && current.integer() == epoch.integer());
+  const std::string sql = "SELECT " + database.qualified("shard_depose($1, $2)");
+  const auto call = [&] { return database.query(sql, {space, shard}); };
+  const bool deposed = applies && with_progress("deposing", {}, call).value().integer() != 0;
+  std::vector<std::string> columns = {"deposed", "space", "shard"};
+  Values row = {deposed, space, shard};
+  if (!deposed && !arguments.has("json")) {
+    columns.emplace_back("reason");
+    row.emplace_back(applies || current.is_null()
+                         ? "the shard has no owner"
+                         : "the shard is now owned at epoch " + std::to_string(current.integer()));
+  }
+  show_answer(arguments, std::move(columns), row);
+  return deposed ? Exit::done : Exit::found;
+}
+
 }  // namespace
 
 Exit claim(const Arguments& arguments) {
@@ -74,6 +109,9 @@ Exit depose(const Arguments& arguments) {
   const Values what = {operands[0], operands[1],
                        operands.size() > 2 ? parse_number("EPOCH", operands[2]) : Value()};
   const Database database = arguments.open();
+  if (const Value space = shard_space_of(database, what[0]); !space.is_null()) {
+    return depose_shard(arguments, database, space, what[1], what[2]);
+  }
   const std::string sql = "SELECT " + database.qualified("fence_depose($1, $2, $3)");
   const Value deposed =
       with_progress("deposing", {}, [&] { return database.query(sql, what); }).value();

@@ -134,6 +134,20 @@ def test_depose(database):
     assert one(database, "SELECT count(*) FROM oplog_status") == 1
 
 
+def test_depose_of_a_bound_key_recalls_its_shard(database):
+    database.rows("SELECT shard_space_create('s', 16, 3600000, 3600000)")
+    database.rows("SELECT fence_namespace_set('n', 'required', false, 's')")
+    shard = one(database, "SELECT shard_of('s', 'k')")
+    recalled = "SELECT shard FROM shard_assignments WHERE next IS NOT NULL"
+    assert "the shard has no owner" in fence("depose n k", status=1)
+    database.rows("SELECT executor_register('s', ?, ?, 'here')", new_writer(), new_writer())
+    assert "the shard is now owned at epoch 0" in fence("depose n k 7", status=1)
+    assert database.rows(recalled) == []
+    for command in "depose n k 0", "depose n k":
+        assert answer(command) == {"depose": {"deposed": True, "space": "s", "shard": shard}}
+        assert database.rows(recalled) == [(shard,)]
+
+
 @NOT_ON_SQLITE
 @pytest.mark.expects_in_log("fence terminated process")
 def test_depose_removes_a_frozen_owner_although_another_waits(database, place):
