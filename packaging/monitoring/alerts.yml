@@ -19,6 +19,14 @@ groups:
         annotations:
           summary: "The fleet {{ $labels.namespace }} has shards without an owner; run fence history"
 
+      # A deploy leaves shards without an executor only while none is running.
+      - alert: FenceShardsWithoutExecutor
+        expr: fence_space_unserved_shards > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The space {{ $labels.space }} has shards without an executor; run fence shards"
+
       # A success that a wrong clock dated in the future would hide every failure until then.
       - alert: FenceJobOverdue
         expr: fence_job_age_seconds > fence_job_max_age_seconds or fence_job_age_seconds < -300

@@ -70,6 +70,19 @@ fence_fleet:
     - shards: {usage: GAUGE, description: "Its number of shards, or 0 if it has no member"}
     - owned_shards: {usage: GAUGE, description: "Shards with a running lease"}
 
+# An expired executor stays the owner until another one calls, so the lease decides. The SQL edition
+# has no shard spaces. Its view raises ZF012, which the server would log.
+fence_space:
+  query: |
+    SELECT space, count(*) FILTER (WHERE coalesce(remaining_ms, 0) = 0) AS unserved_shards
+    FROM fence.shard_assignments
+    WHERE NOT pg_is_in_recovery()
+      AND (SELECT fence.fence_capabilities()->>'edition') IS DISTINCT FROM 'sql'
+    GROUP BY 1
+  metrics:
+    - space: {usage: LABEL, description: "Shard space"}
+    - unserved_shards: {usage: GAUGE, description: "Shards without an executor whose lease runs"}
+
 # This reads the last lease of every key that fence_purge has not removed, so it is cached.
 fence_namespace:
   cache_seconds: 600

@@ -63,6 +63,45 @@ def stories_of_the_fleet(site, scrape):
         "a fleet of another size": ([killed] * 4 + [resized] * 4, [])}
 
 
+def stories_of_the_space(site, scrape):
+    """Leaves the space healthy."""
+    database = site.database
+    if site.is_sql_edition:
+        return {}
+
+    def start(address, lease_ms=HOUR):
+        executor = new_writer()
+        database.call("shard_space_create", "agents", 4, lease_ms)
+        database.call("executor_register", "agents", executor, new_writer(), address)
+        return executor
+
+    def scrape_with(unserved):
+        scraped = scrape()
+        assert values(scraped, "fence_space_unserved_shards", space="agents") == [unserved]
+        return scraped
+
+    old, new = start("old"), start("new")
+    database.call("shard_rebalance", "agents")
+    recalled = scrape_with(0)
+    database.call("executor_deregister", "agents", old)
+    moved = scrape_with(0)
+    database.call("executor_deregister", "agents", new)
+    stopped = scrape_with(4)
+    start("dies", lease_ms=100)
+    wait_until(lambda: not database.rows("SELECT 1 FROM executors WHERE remaining_ms > 0"))
+    dead = scrape_with(4)
+    assert site.first_step("FenceShardsWithoutExecutor", "address", "shards") == [("dies", 4)]
+    start("returns")
+    served = scrape_with(0)
+    alert = [("FenceShardsWithoutExecutor", {"space": "agents"})]
+    return {
+        "a rolling deploy of executors": ([recalled, moved] * 2, []),
+        "a deploy that stops all executors": ([moved, stopped, stopped], []),
+        "every executor has stopped": ([stopped] * 4, alert),
+        "every executor is dead": ([dead] * 4, alert),
+        "an executor has returned": ([dead] * 4 + [served], [])}
+
+
 def test_job_keys_get_no_series_and_are_not_read_at_each_scrape(site):
     log = site.server.log()
     before = site.rows_read()
@@ -112,6 +151,7 @@ def test_each_alert_fires_and_stays_quiet_when_it_should(site):
             terms.append(scrape())
         healthy = terms[-1]
         fleet_stories = stories_of_the_fleet(site, scrape)
+        space_stories = stories_of_the_space(site, scrape)
         late = f"fenced_append('cron', 'leader', 1, '{new_writer()}', 1, 'late')"
         contended = refuse(20, "ZF016", "fence_acquire('cron', 'leader')")
         few, many = refuse(2, "ZF001", late), refuse(20, "ZF001", late)
@@ -166,6 +206,7 @@ def test_each_alert_fires_and_stays_quiet_when_it_should(site):
         replica.stop()
     assert values(standby, "fence_database_standby") == [1]
     assert values(standby, "fence_key_owned") == values(standby, "fence_namespace_leases") == []
+    assert values(standby, "fence_space_unserved_shards") == []
     assert standby["pg_exporter_last_scrape_error"] == 0
     assert "ERROR" not in replica.folder.with_suffix(".log").read_text()
 
@@ -173,7 +214,7 @@ def test_each_alert_fires_and_stays_quiet_when_it_should(site):
         return [] if site.is_sql_edition else [("FenceRefusals", {"code": code})]
 
     ownerless = [("FenceKeyWithoutOwner", LEADER)]
-    stories = fleet_stories | {
+    stories = fleet_stories | space_stories | {
         "healthy": ([healthy] * 21, []),
         "a standby": ([standby] * 21, []),
         "never taken": ([never_taken] * 4, ownerless),
@@ -200,5 +241,6 @@ def test_each_alert_fires_and_stays_quiet_when_it_should(site):
     check_alerts(site, stories)
     check_alerts(site, alone)
     fired = {alert for _, alerts in (stories | alone).values() for alert, _ in alerts}
-    assert ALERTS - fired == ({"FenceRefusals"} if site.is_sql_edition else set())
+    needs_extension = {"FenceRefusals", "FenceShardsWithoutExecutor"}
+    assert ALERTS - fired == (needs_extension if site.is_sql_edition else set())
     assert ALERTS == set(FIRST_STEPS) == set(re.findall(r"`(Fence\w+)`", RUNBOOK.read_text()))
