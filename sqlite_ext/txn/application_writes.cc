@@ -52,7 +52,9 @@ void ApplicationWrites::update(Connection* connection) noexcept {
 
 void ApplicationWrites::forget_above(int level) noexcept {
   counted_ = counted_ && level_ <= level;
-  virtual_rows_ = 0;
+  // SQLite also rolls back a statement of Fence that it must prepare again after a change of the
+  // schema. The earlier rows of the caller's INSERT stay, and will still be counted.
+  virtual_rows_ = paused_ ? virtual_rows_ : 0;
 }
 
 // In autocommit, SQLite counts the rows of a statement after its commit.
