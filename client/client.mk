@@ -8,8 +8,8 @@ CLIENT_LIBS := -lpq -lsqlite3 -ljansson -pthread
 CLIENT_INCLUDES = -Iclient/include -isystem $(shell pkg-config --variable=includedir libpq)
 # --exists would also ask for libcurl, which libpq 19 needs only in a static link.
 HAVE_CLIENT_LIBS = $(shell pkg-config --modversion $(CLIENT_PACKAGES) >/dev/null 2>&1 && echo yes)
-# Not derived from VERSION: programs that were linked with the last release ask for this name.
-SONAME := libfence_client.so.0.1
+# It names the release that last changed the binary interface, and so does the Debian package.
+SONAME := libfence_client.so.0.11
 # With the extension for SQLite in it, so that a program needs no second file.
 CLIENT_OBJ := $(CLIENT_FOLDERS:%/=$(BUILD)/obj/folder/%.o) $(CORE_OBJ) $(STATIC_OBJ)
 
@@ -72,6 +72,11 @@ examples: $(CXX_EXAMPLES)
 $(CXX_EXAMPLES): $(BUILD)/examples/%: $(BUILD)/obj/client/examples/cpp/%.o $(CLIENT)/libfence_client.a
 	$(LINK_CLIENT)
 
+demo-workers: pg-built  ## run three C++ workers on PostgreSQL, freeze one, and check the result
+	@scripts/deps client
+	@$(QUIETLY) $(BUILD)/examples/worker
+	@scripts/pg run examples/cpp/three-workers $(BUILD)/examples/worker
+
 CMAKE_DIR = $(DESTDIR)$(LIBDIR)/cmake/Fence
 MONITORING := packaging/monitoring/queries.yml packaging/monitoring/alerts.yml
 install-client: client-built
@@ -114,4 +119,4 @@ format: format-java
 format-java:
 	! command -v javac >/dev/null || BUILD=$(BUILD) scripts/java format || [ $$? = 77 ]
 
-.PHONY: format-java client client-built clients examples install-client uninstall-client
+.PHONY: format-java client client-built clients examples demo-workers install-client uninstall-client

@@ -2,6 +2,7 @@
 #ifndef FENCE_CLIENT_CONNECTION_H
 #define FENCE_CLIENT_CONNECTION_H
 
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <string>
@@ -18,7 +19,8 @@ inline namespace client {
 struct Statement {
   std::string sql;
   Values values;
-  // Bytes are the binary form of the type that the called function takes, not always of bytea.
+  // Whether it is one of the library's own calls, which may be prepared. Its bytes are the binary
+  // form of the type that the called function takes, not always of bytea.
   bool is_call = false;
   // PostgreSQL answers in binary, which halves payloads. Only for columns of bigint and bytea.
   bool binary_rows = false;
@@ -26,6 +28,17 @@ struct Statement {
   // PostgreSQL has already sent the rest. Only the first statement of a batch can have one.
   std::function<bool(std::vector<Values>*)> after_row = nullptr;
 };
+
+// The bytes of all their values.
+inline size_t size_of(const std::vector<Statement>& statements) {
+  size_t bytes = 0;
+  for (const Statement& statement : statements) {
+    for (const Value& value : statement.values) {
+      bytes += value.text().size();
+    }
+  }
+  return bytes;
+}
 
 // What a lost answer leaves open.
 enum class Effect {
@@ -63,6 +76,8 @@ class Connection {
   std::function<bool()> abandoned;
   // For log_cannot_evict, while run() waits.
   Logger log;
+  // Whether calls may be prepared. All of a pool's connections share it, and any may clear it.
+  std::atomic<bool>* may_prepare = nullptr;
   // When it was opened, or its last user finished.
   Instant used_at = now();
 

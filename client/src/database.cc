@@ -20,6 +20,20 @@ std::string lacks_calls() {
          " WHERE proname = 'fence_once' AND pronamespace = pg_catalog.to_regnamespace('fence'))";
 }
 
+// Further columns: whether there is fenced_append_new, whether Citus distributes Fence, and on
+// PostgreSQL whether Fence is too old.
+constexpr const char* sqlite_features =
+    ", (SELECT count(*) FROM pragma_function_list WHERE name LIKE '%append_new'), 0";
+
+std::string postgresql_features() {
+  return ", (SELECT count(*) FROM pg_catalog.pg_proc WHERE proname LIKE '%append_new'"
+         " AND pronamespace = pg_catalog.to_regnamespace('fence')"
+         " AND pg_catalog.has_function_privilege(oid, 'EXECUTE')),"
+         " (SELECT count(*) FROM pg_catalog.pg_class WHERE relname = 'distributed'"
+         " AND relnamespace = pg_catalog.to_regnamespace('fence_internal')), " +
+         lacks_calls();
+}
+
 Value ask(Pool* pool, const std::string& sql, const Terms& terms) {
   return pool->run_all({pool->on_primary({sql, {}})}, Effect::none, terms)[0].value();
 }
@@ -81,15 +95,15 @@ void require_ability(Pool* pool, const Terms& terms) {
   std::string reason;
   try {
     Statement asking = pool->call("fence_capabilities", {});
-    asking.sql += pool->engine == Engine::sqlite
-                      ? ", 0"
-                      : ", (SELECT count(*) FROM pg_catalog.pg_class WHERE relname = 'distributed'"
-                        " AND relnamespace = pg_catalog.to_regnamespace('fence_internal')), " +
-                            lacks_calls();
+    asking.sql += pool->engine == Engine::sqlite ? sqlite_features : postgresql_features();
     const Values row = pool->run_all({pool->on_primary(asking)}, Effect::none, terms)[0].rows.at(0);
     refuse_if_old(pool->engine == Engine::sqlite ? has_old_fence(pool, terms)
-                                                 : row.at(2).integer() != 0);
-    pool->is_distributed = row.at(1).integer() > 0;
+                                                 : row.at(3).integer() != 0);
+    pool->has_append_new = row.at(1).integer() > 0;
+    if (row.at(2).integer() > 0) {
+      pool->is_distributed = true;
+      pool->may_prepare = false;  // Citus forwards a call only if it is planned with its key.
+    }
     const Json able = Json::parse(row[0].text());
     if (able["fencing"].is_true()) {
       return;

@@ -1,7 +1,7 @@
 #include "client/src/ending.h"
 
 #include <algorithm>
-#include <string>
+#include <cstring>
 
 namespace fence {
 inline namespace client {
@@ -43,6 +43,15 @@ Ending ending_of(std::string_view sql) {
   }
   const bool to_savepoint = take_word(&sql) == "to" || take_word(&sql) == "to";  // after WORK
   return to_savepoint ? Ending::none : Ending::rollback;
+}
+
+bool changes_rows(std::string_view sql) {
+  const std::string verb = take_word(&sql);
+  return verb == "insert" || verb == "update" || verb == "delete" || verb == "merge";
+}
+
+bool may_change_setting(const std::string& sql) {
+  return strcasestr(sql.c_str(), "set_config") != nullptr;
 }
 
 }  // namespace client

@@ -16,7 +16,7 @@ namespace {
 
 // Both together name a transaction, also behind a pooler and after a restart or failover.
 constexpr const char* identify_transaction =
-    "SELECT pg_catalog.pg_backend_pid(), pg_catalog.transaction_timestamp()";
+    ", pg_catalog.pg_backend_pid(), pg_catalog.transaction_timestamp()";
 
 // Those in whose transact() this thread is.
 thread_local std::vector<const Pool*> transacting;
@@ -35,6 +35,11 @@ bool objects_to_isolation(const Error& error) {
          std::string_view(error.what()).find("REPEATABLE READ") != std::string_view::npos;
 }
 
+// In a pipeline without BEGIN, a procedure could commit half of it, and SET LOCAL has no effect.
+bool needs_block(const Statement& statement) {
+  return !statement.is_call && !changes_rows(statement.sql);
+}
+
 // The first value of another statement can be a secret.
 bool begins_with_namespace(const Statement& statement) {
   const auto calls = {"fence_campaign($1,", "fence_once($1,", "fence_acquire($1,",
@@ -46,7 +51,7 @@ bool begins_with_namespace(const Statement& statement) {
 
 }  // namespace
 
-class Pool::OpenTransaction final : public Transaction {
+class Pool::OpenTransaction final : public OwnTransaction {
  public:
   OpenTransaction(Pool* pool, const std::optional<Statement>& assertion, const Terms& terms)
       : pool_(pool),
@@ -59,15 +64,15 @@ class Pool::OpenTransaction final : public Transaction {
     if (assertion) {
       begin.push_back(*assertion);
     }
-    // Without an assertion, this query's snapshot would forbid the caller's SET TRANSACTION.
+    // Without an assertion, a query's snapshot would forbid the caller's SET TRANSACTION.
     const bool watch = assertion && pool->engine == Engine::postgresql;
     if (watch) {
-      begin.push_back(pool->on_primary({identify_transaction, {}}));
+      begin.back().sql += identify_transaction;
     }
     const std::vector<Result> begun = loan_.run(begin, Effect::none);
     if (watch) {
       const Values& identity = begun.back().rows.at(0);
-      loan_.watched = {identity[0].text(), identity[1].text()};
+      loan_.watched = {identity.at(1).text(), identity.at(2).text()};
     }
     transacting.push_back(pool);
     arm();
@@ -79,11 +84,18 @@ class Pool::OpenTransaction final : public Transaction {
   }
 
   Result query(const std::string& sql, const Values& values) override {
-    const std::shared_ptr<void> done(nullptr, [this](void* /*none*/) { arm(); });
-    return send({sql, values}, true);
+    return std::move(run({{sql, values}}).at(0));
   }
 
-  void commit() { send({"COMMIT", {}}, false); }
+  std::vector<Result> run(const std::vector<Statement>& statements) override {
+    const std::shared_ptr<void> done(nullptr, [this](void* /*none*/) { arm(); });
+    return send(statements, true);
+  }
+
+  void commit() {
+    before_commit.push_back({"COMMIT", {}});
+    send(before_commit, false);
+  }
 
   // PostgreSQL answers the COMMIT of a failed transaction without an error.
   void require_unbroken() const {
@@ -117,19 +129,19 @@ class Pool::OpenTransaction final : public Transaction {
     }
   }
 
-  Result send(const Statement& statement, bool is_of_work) {
+  std::vector<Result> send(const std::vector<Statement>& statements, bool is_of_work) {
     disarm();
     require_unbroken();
-    const Ending ending = ending_of(statement.sql);
+    const Ending ending = ending_of(statements.back().sql);
     const Effect effect = ending == Ending::commit ? Effect::commits : Effect::none;
     try {
-      std::vector<Result> results = loan_.run({statement}, effect, pool_->options.timeout);
+      std::vector<Result> results = loan_.run(statements, effect, pool_->options.timeout);
       if (is_of_work && (ending != Ending::none || !loan_->in_transaction())) {
         throw ProgrammingError(
             "a statement ended the transaction inside transact(); hint: return from the callback "
             "to commit, or throw to roll back");
       }
-      return std::move(results.at(0));
+      return results;
     } catch (const Error& error) {
       failure_ = error;
       for (const auto& listener : Access::listeners(*this)) {
@@ -212,12 +224,9 @@ std::vector<Result> Pool::run_all(const std::vector<Statement>& statements, Effe
   const bool is_own_change = effect == Effect::commits && statements.at(0).is_call;
   if (!is_own_change || !states_isolation_) {
     try {
-      Loan loan(this, terms);
-      std::vector<Result> results = loan.run(statements, effect);
-      if (loan->in_transaction()) {
-        throw ProgrammingError("a query must not leave a transaction open; hint: use transact()");
-      }
-      return results;
+      const bool is_in_block = is_own_change && engine == Engine::postgresql &&
+                               std::ranges::any_of(statements, needs_block);
+      return run_once(statements, effect, terms, is_in_block ? "BEGIN" : nullptr);
     } catch (const ProgrammingError& error) {
       if (!is_own_change || !objects_to_isolation(error)) {
         throw;
@@ -225,12 +234,7 @@ std::vector<Result> Pool::run_all(const std::vector<Statement>& statements, Effe
       states_isolation_ = true;
     }
   }
-  // Still one round trip, and no state in the session.
-  std::vector<Statement> block = {{"BEGIN ISOLATION LEVEL READ COMMITTED", {}}};
-  block.insert(block.end(), statements.begin(), statements.end());
-  block.push_back({"COMMIT", {}});
-  const std::vector<Result> results = Loan(this, terms).run(block, effect);
-  return {results.begin() + 1, results.end() - 1};
+  return run_once(statements, effect, terms, "BEGIN ISOLATION LEVEL READ COMMITTED");
 } catch (const ProgrammingError& error) {
   Value role;
   const auto ask = [&] { role = run_all({{find_role, {}}}, Effect::none, terms)[0].value(); };
@@ -240,6 +244,24 @@ std::vector<Result> Pool::run_all(const std::vector<Statement>& statements, Effe
     Error(error.kind(), problem_of(error) + "; hint: " + hint, error.detail()).raise();
   }
   throw;
+}
+
+// With a begin, it is still one round trip, and leaves no state in the session.
+std::vector<Result> Pool::run_once(const std::vector<Statement>& statements, Effect effect,
+                                   const Terms& terms, const char* begin) {
+  Loan loan(this, terms);
+  if (begin != nullptr) {
+    std::vector<Statement> block = {{begin, {}}};
+    block.insert(block.end(), statements.begin(), statements.end());
+    block.push_back({"COMMIT", {}});
+    const std::vector<Result> results = loan.run(block, effect);
+    return {results.begin() + 1, results.end() - 1};
+  }
+  std::vector<Result> results = loan.run(statements, effect);
+  if (loan->in_transaction()) {
+    throw ProgrammingError("a query must not leave a transaction open; hint: use transact()");
+  }
+  return results;
 }
 
 Result Pool::run(Statement statement, Effect effect, std::optional<Duration> timeout) {
@@ -273,6 +295,7 @@ std::unique_ptr<Connection> Pool::connect(Instant deadline) {
   const auto to_engine = engine == Engine::postgresql ? connect_postgresql : connect_sqlite;
   try {
     std::unique_ptr<Connection> connection = to_engine(place_, options, deadline);
+    connection->may_prepare = &may_prepare;
     const std::lock_guard lock(mutex_);
     host_ = connection->host();
     return connection;

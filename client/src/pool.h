@@ -15,6 +15,7 @@
 #include "client/src/idle.h"
 #include "client/src/lease/release_queue.h"
 #include "client/src/open_logs.h"
+#include "client/src/oplog/shared_commits.h"
 #include "client/src/process.h"
 
 namespace fence {
@@ -40,6 +41,16 @@ struct Terms {
   std::function<void()> on_broken_off = nullptr;
 };
 
+// What every Transaction of a Pool is.
+class OwnTransaction : public Transaction {
+ public:
+  // As query(), for several statements in one round trip. None of them may end the transaction.
+  virtual std::vector<Result> run(const std::vector<Statement>& statements) = 0;
+
+  // They are sent in the round trip of the COMMIT.
+  std::vector<Statement> before_commit;
+};
+
 class Pool : public ProcessLocal {
  public:
   // Prepares and checks the database, through this pool.
@@ -54,7 +65,10 @@ class Pool : public ProcessLocal {
   IdleConnections idle{engine};
   OpenLogs logs;
   ReleaseQueue release_queue;
+  SharedCommits shared_commits{this};
   std::atomic<bool> is_distributed = false;  // Citus forwards only plain calls.
+  std::atomic<bool> has_append_new = false;  // A database of 0.10.0 lacks fenced_append_new.
+  std::atomic<bool> may_prepare = true;      // see Connection
 
   // Runs the opening, unless that has succeeded. Every statement does so first.
   void open(const Terms& terms);
@@ -107,6 +121,9 @@ class Pool : public ProcessLocal {
   class Loan;
   class OpenTransaction;
   using ServerTransaction = std::pair<std::string, std::string>;  // its pid and start, as text
+
+  std::vector<Result> run_once(const std::vector<Statement>& statements, Effect effect,
+                               const Terms& terms, const char* begin);
 
   const Place place_;
   std::recursive_mutex opening_mutex_;

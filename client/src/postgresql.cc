@@ -1,11 +1,8 @@
-// libpq, always in pipeline mode and with unnamed statements: a batch is one Sync, and no
-// statement is left in a session that a pooler hands to others.
-#include <endian.h>
+// libpq, always in pipeline mode: a batch is one Sync.
 #include <libpq-fe.h>
 #include <poll.h>
 
 #include <cerrno>
-#include <cstring>
 #include <future>
 #include <sstream>
 #include <thread>
@@ -13,22 +10,15 @@
 
 #include "client/src/connection.h"
 #include "client/src/login.h"
+#include "client/src/postgresql_results.h"
+#include "client/src/statement_names.h"
 
 namespace fence {
 inline namespace client {
 
 namespace {
 
-// From pg_type.dat; they never change.
-constexpr Oid bool_oid = 16;
-constexpr Oid bytea_oid = 17;
-constexpr Oid int8_oid = 20;
-constexpr Oid int2_oid = 21;
-constexpr Oid int4_oid = 23;
-
 using Answer = std::unique_ptr<PGresult, decltype(&PQclear)>;
-template <typename Memory>
-using Allocated = std::unique_ptr<Memory, decltype(&PQfreemem)>;
 
 std::string one_line(const std::string& text) {
   std::istringstream words(text);
@@ -44,52 +34,15 @@ std::string field(const PGresult* answer, int which) {
   return text == nullptr ? "" : text;
 }
 
-Value value_of(const PGresult* answer, int row, int column) {
-  if (PQgetisnull(answer, row, column) != 0) {
-    return {};
-  }
-  const char* text = PQgetvalue(answer, row, column);
-  if (PQfformat(answer, column) == 1) {
-    if (PQftype(answer, column) != int8_oid) {
-      return Value::bytes({text, text + PQgetlength(answer, row, column)});
-    }
-    uint64_t number = 0;
-    std::memcpy(&number, text, sizeof number);
-    return static_cast<int64_t>(be64toh(number));
-  }
-  switch (PQftype(answer, column)) {
-    case bool_oid:
-      return text[0] == 't' ? 1 : 0;
-    case int2_oid:
-    case int4_oid:
-    case int8_oid:
-      return Value(text).integer();
-    case bytea_oid: {
-      size_t size = 0;
-      const Allocated<unsigned char> bytes(
-          PQunescapeBytea(reinterpret_cast<const unsigned char*>(text), &size), PQfreemem);
-      if (!bytes) {
-        throw std::bad_alloc();
-      }
-      return Value::bytes({bytes.get(), bytes.get() + size});
-    }
-    default:
-      return text;
-  }
-}
+// One request of a pipeline, which gets one answer.
+struct Request {
+  const Statement* statement;
+  StatementName* name = nullptr;  // if it goes by one
+  bool prepares = false;
+};
 
-void add_rows(const PGresult* answer, const Statement& statement, Result* result) {
-  for (int row = 0; row < PQntuples(answer); ++row) {
-    Values& values = result->rows.emplace_back();
-    values.reserve(PQnfields(answer));
-    for (int column = 0; column < PQnfields(answer); ++column) {
-      values.push_back(value_of(answer, row, column));
-    }
-    if (statement.after_row) {
-      statement.after_row(&result->rows);
-    }
-  }
-}
+// A named call has failed, and may succeed without its name. Nothing was committed.
+struct NameFailure : std::exception {};
 
 class Postgresql final : public Connection {
  public:
@@ -117,15 +70,18 @@ class Postgresql final : public Connection {
     effect_ = effect;
     deadline_ = deadline;
     cancel_wait_ = std::clamp(left_until(deadline) / 4, Duration(250), Duration(1000));
-    in_step_ = false;
-    for (const Statement& statement : statements) {
-      send(statement);
-      if (statement.after_row) {
-        PQsetSingleRowMode(pq());
+    // Inside a transaction, a call whose name has failed could not be sent again.
+    if (may_prepare != nullptr && *may_prepare && !in_transaction()) {
+      try {
+        return exchange(requests_for(statements, true));
+      } catch (const NameFailure&) {
+        if (in_transaction()) {
+          const Statement rollback = {"ROLLBACK", {}};
+          exchange({{&rollback}});
+        }
       }
     }
-    require(PQpipelineSync(pq()) == 1);
-    return receive(statements);
+    return exchange(requests_for(statements, false));
   }
 
   bool is_sound() override {
@@ -203,7 +159,40 @@ class Postgresql final : public Connection {
     }
   }
 
-  void send(const Statement& statement) {
+  // The application's statements are never prepared: PostgreSQL would keep their parameters' types,
+  // and silently round values after a column has become wider.
+  std::vector<Request> requests_for(const std::vector<Statement>& statements, bool by_name) {
+    std::vector<Request> requests;
+    for (const Statement& statement : statements) {
+      StatementName* name =
+          by_name && statement.is_call && !statement.after_row ? &names_[statement.sql] : nullptr;
+      if (name != nullptr && !name->note_use(statement.sql)) {
+        name = nullptr;
+      }
+      if (name != nullptr && !std::exchange(name->is_prepared, true)) {
+        requests.push_back({&statement, name, true});
+      }
+      requests.push_back({&statement, name});
+    }
+    return requests;
+  }
+
+  std::vector<Result> exchange(const std::vector<Request>& requests) {
+    in_step_ = false;
+    for (const Request& request : requests) {
+      send(request);
+    }
+    require(PQpipelineSync(pq()) == 1);
+    return receive(requests);
+  }
+
+  void send(const Request& request) {
+    const Statement& statement = *request.statement;
+    const auto count = static_cast<int>(statement.values.size());
+    if (request.prepares) {
+      const char* name = request.name->text().c_str();
+      return require(PQsendPrepare(pq(), name, statement.sql.c_str(), count, nullptr) == 1);
+    }
     std::vector<Oid> types;
     std::vector<const char*> values;
     std::vector<int> sizes;
@@ -215,9 +204,16 @@ class Postgresql final : public Connection {
       sizes.push_back(static_cast<int>(value.text().size()));
       formats.push_back(binary ? 1 : 0);
     }
-    require(PQsendQueryParams(pq(), statement.sql.c_str(), static_cast<int>(values.size()),
-                              types.data(), values.data(), sizes.data(), formats.data(),
-                              statement.binary_rows ? 1 : 0) == 1);
+    const int row_format = statement.binary_rows ? 1 : 0;
+    require((request.name != nullptr
+                 ? PQsendQueryPrepared(pq(), request.name->text().c_str(), count, values.data(),
+                                       sizes.data(), formats.data(), row_format)
+                 : PQsendQueryParams(pq(), statement.sql.c_str(), count, types.data(),
+                                     values.data(), sizes.data(), formats.data(), row_format)) ==
+            1);
+    if (statement.after_row) {
+      PQsetSingleRowMode(pq());
+    }
   }
 
   // Closing the socket does not stop a statement that waits for a lock: it would commit later.
@@ -272,43 +268,66 @@ class Postgresql final : public Connection {
         field(answer, PG_DIAG_MESSAGE_DETAIL));
   }
 
+  // A pooler that does not track names gives the first two states. The others can mean that an
+  // upgrade has changed the function since it was prepared.
+  bool blames_name(const Error& error) const {
+    const std::string& state = error.detail().state;
+    if (state == "26000" || state == "42P05") {
+      *may_prepare = false;
+    }
+    return state == "26000" || state == "0A000" || state.starts_with("42");
+  }
+
   // Rows prove nothing: the refusal of a pipeline can come behind them, at the Sync.
-  std::vector<Result> receive(const std::vector<Statement>& statements) {
+  std::vector<Result> receive(const std::vector<Request>& requests) {
     std::vector<Result> results;
     Result current;
     std::optional<Error> failure;
-    while (!in_step_) {
+    bool is_name_failure = false;
+    for (size_t answered = 0; !in_step_;) {
       const Answer answer = next_answer();
       if (!answer) {
         require(PQstatus(pq()) == CONNECTION_OK);
         continue;
       }
+      const Request request = answered < requests.size() ? requests[answered] : Request{};
       switch (PQresultStatus(answer.get())) {
         case PGRES_PIPELINE_SYNC:
           in_step_ = true;
           break;
-        case PGRES_PIPELINE_ABORTED:
-          break;
         case PGRES_FATAL_ERROR:
-          failure = failure ? *failure : error_of(answer.get());
+          if (!failure) {
+            failure = error_of(answer.get());
+            is_name_failure = request.name != nullptr && blames_name(*failure);
+          }
+          [[fallthrough]];
+        case PGRES_PIPELINE_ABORTED:
+          if (request.name != nullptr && request.name->is_prepared &&
+              (request.prepares || is_name_failure)) {
+            request.name->retire();
+          }
+          ++answered;
           break;
         case PGRES_COPY_IN:
         case PGRES_COPY_OUT:
           throw ProgrammingError(
               "COPY to or from the client is not supported; hint: use a separate libpq connection");
         case PGRES_SINGLE_TUPLE:
-          add_rows(answer.get(), statements.at(results.size()), &current);
+          add_rows(answer.get(), *requests.at(answered).statement, &current);
           break;
         default:
-          add_rows(answer.get(), statements.at(results.size()), &current);
-          for (int column = 0; column < PQnfields(answer.get()); ++column) {
-            current.columns.emplace_back(PQfname(answer.get(), column));
+          if (!requests.at(answered++).prepares) {
+            add_rows(answer.get(), *request.statement, &current);
+            add_summary(answer.get(), &current);
+            results.push_back(std::exchange(current, {}));
           }
-          results.push_back(std::exchange(current, {}));
       }
     }
     if (std::exchange(unconfirmed_, false)) {
       lose("the wait for the synchronous standbys was cancelled");
+    }
+    if (is_name_failure) {
+      throw NameFailure();
     }
     if (failure) {
       ended_ = ended_ || failure->kind() == ErrorKind::connection;
@@ -318,6 +337,7 @@ class Postgresql final : public Connection {
   }
 
   std::unique_ptr<PGconn, decltype(&PQfinish)> connection_;
+  StatementNames names_;
   Effect effect_ = Effect::none;  // of the batch under way
   Instant deadline_;
   Duration cancel_wait_{};

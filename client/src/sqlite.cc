@@ -1,5 +1,6 @@
 // SQLite, with the extension that is built into this library.
 #include <atomic>
+#include <cmath>
 #include <map>
 #include <thread>
 
@@ -38,6 +39,12 @@ class OpenFile {
   static inline std::atomic<pid_t> opener = 0;
 };
 
+bool is_rounded(const std::string& text, double real) {
+  double parsed = 0;
+  std::from_chars(text.data(), text.data() + text.size(), parsed);
+  return parsed != real;
+}
+
 Value value_of(sqlite3_stmt* statement, int column) {
   const int type = sqlite3_column_type(statement, column);
   if (type == SQLITE_NULL) {
@@ -46,10 +53,15 @@ Value value_of(sqlite3_stmt* statement, int column) {
   if (type == SQLITE_INTEGER) {
     return sqlite3_column_int64(statement, column);
   }
+  const double real = type == SQLITE_FLOAT ? sqlite3_column_double(statement, column) : 0;
   const auto* begin =
       static_cast<const char*>(type == SQLITE_BLOB ? sqlite3_column_blob(statement, column)
                                                    : sqlite3_column_text(statement, column));
   std::string bytes(begin, begin + sqlite3_column_bytes(statement, column));
+  // SQLite's own text of a real may have only 15 digits.
+  if (type == SQLITE_FLOAT && is_rounded(bytes, real)) {
+    return Value(real).text();
+  }
   return type == SQLITE_BLOB ? Value::bytes(std::move(bytes)) : Value(std::move(bytes));
 }
 
@@ -58,6 +70,11 @@ int bind_value(sqlite3_stmt* statement, int place, const Value& value) {
   switch (value.type()) {
     case Value::Type::integer:
       return sqlite3_bind_int64(statement, place, value.integer());
+    case Value::Type::real:
+      if (std::isnan(value.as<double>())) {
+        local_error(Code::out_of_range, "SQLite would store a NaN as NULL").raise();
+      }
+      return sqlite3_bind_double(statement, place, value.as<double>());
     case Value::Type::text:
       return sqlite3_bind_text64(statement, place, text.data(), text.size(), SQLITE_STATIC,
                                  SQLITE_UTF8);
@@ -105,7 +122,7 @@ class Sqlite final : public Connection {
     deadline_ = deadline;
     gave_up_waiting_ = false;
     // After a failure the pool rolls back.
-    const bool wrapped = effect == Effect::commits && statements.size() > 1;
+    const bool wrapped = effect == Effect::commits && statements.size() > 1 && !in_transaction();
     if (wrapped) {
       execute({"BEGIN IMMEDIATE", {}});
     }
@@ -222,6 +239,7 @@ class Sqlite final : public Connection {
     const std::unique_ptr<sqlite3_stmt, decltype(&rewind_statement)> in_use(statement,
                                                                             rewind_statement);
     bind(statement, what.values);
+    const int changes_before = sqlite3_total_changes(db());
     Result result;
     int rc = SQLITE_OK;
     while ((rc = sqlite3_step(statement)) == SQLITE_ROW) {
@@ -234,6 +252,10 @@ class Sqlite final : public Connection {
       }
     }
     require(rc == SQLITE_DONE || rc == SQLITE_ROW);
+    // Other statements leave the count of an earlier one, or that of a function which they call.
+    if (sqlite3_stmt_readonly(statement) == 0 && sqlite3_total_changes(db()) != changes_before) {
+      result.changed = sqlite3_changes(db());
+    }
     for (int column = 0; column < sqlite3_column_count(statement); ++column) {
       result.columns.push_back(Value(sqlite3_column_name(statement, column)).text());
     }

@@ -45,7 +45,12 @@ struct Executors : Scene {
       events.add("lost " + std::to_string(shards.size()));
     };
   }
-  ~Executors() override { barrier.open = true; }
+  ~Executors() override { barrier.open = looks.open = true; }
+
+  // Until `looks` opens, the executor learns of a change only from the test's own renew().
+  void hold_looks() {
+    when(Trace::sending, "shard_revision", [this] { looks.pass(); });
+  }
 
   void start(int shards, int lease_ms = 600000) {
     ask("SELECT @shard_space_create('s', " + std::to_string(shards) + ", " +
@@ -70,6 +75,7 @@ struct Executors : Scene {
 
   Events events;
   Barrier barrier;
+  Barrier looks;
   ExecutorOptions options;
   std::unique_ptr<Executor> executor;
 };
@@ -101,6 +107,7 @@ TEST_P(Executors, LateAnswerCountsFromTheSend) {  // L57; pain 22
 }
 
 TEST_P(Executors, OvertakenAnswerBringsNoShardBack) {  // L56
+  hold_looks();
   start(2);
   when(Trace::answered, "executor_renew", [&] { barrier.pass(); });
   auto slow = meanwhile([&] { executor->renew(); });
@@ -119,6 +126,7 @@ TEST_P(Executors, RevokedShardGoesInOrderAndAlone) {  // pain 42
   options.on_lost = [&](const std::vector<Shard>&) {
     events.add("told: " + OUTCOME(executor->admit(key)));
   };
+  hold_looks();
   start(2);
   join("there");
   key = key_of_shard("next IS NOT NULL");
@@ -138,6 +146,7 @@ TEST_P(Executors, RevokedShardGoesInOrderAndAlone) {  // pain 42
   EXPECT_EQ(ask("SELECT shards FROM @executors WHERE address = 'there'"), "1");
   expect_latched(log, "refused ZF002");
   EXPECT_EQ(OUTCOME(kept.append("goes on")), "ok");
+  looks.open = true;
   executor->stop();
 }
 
@@ -229,6 +238,7 @@ TEST_P(Executors, RefusalIsReportedAndTheShardMintedAboveIt) {
 }
 
 TEST_P(Executors, RefusedShardIsGivenUp) {
+  hold_looks();
   start(1);
   ask("SELECT @fence_namespace_set('n', 'required', false, 's')");
   protect("shard");

@@ -14,7 +14,7 @@ pytestmark = pytest.mark.long("packages")
 def test_lintian_has_no_error_or_warning(packages):
     debs = sorted(packages.glob("*.deb"))
     assert {deb.name.split("_")[0] for deb in debs} >= {
-        "fence", "libfence-client-dev", "libfence-client0.1", "libsqlite3-mod-fence",
+        "fence", "libfence-client-dev", "libfence-client0.11", "libsqlite3-mod-fence",
         "postgresql-15-fence"}
     said = run("lintian", "--allow-root", "--fail-on=error,warning", "--display-info", *debs,
                cwd=packages)

@@ -105,8 +105,6 @@ def write_client(version: str, build: Path) -> None:
     for earlier in CLIENT.glob("[0-9]*"):
         earlier.unlink()
     record(CLIENT, version, command_flags(build / "client/fence"))
-    with tarfile.open(CLIENT / f"{version}-headers.tar.xz", "w:xz", dereference=True) as archive:
-        archive.add(build.parent / "client/include/fence", "fence")
 
 
 def write_scripts(version: str, build: Path) -> None:

@@ -13,6 +13,7 @@
 #ifndef FENCE_CLIENT_H
 #define FENCE_CLIENT_H
 
+#include "fence/batch.h"
 #include "fence/database.h"
 #include "fence/error.h"
 #include "fence/executor.h"

@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -52,6 +53,10 @@ class Transaction {
   // As Database::query. No COMMIT or ROLLBACK: return, or throw.
   virtual Result query(const std::string& sql, const Values& values) = 0;
   Result query(const std::string& sql) { return query(sql, {}); }
+  // As query(), but returns the number of rows that the statement has changed.
+  int64_t execute(const std::string& sql, const Values& values = {}) {
+    return query(sql, values).changed;
+  }
 
  protected:
   virtual ~Transaction() = default;
@@ -63,8 +68,22 @@ class Transaction {
 
 using Work = std::function<void(Transaction&)>;
 
+// Work that returns a value. Every transact() takes such work too, and returns that value once the
+// transaction has committed.
+template <typename Function>
+concept WorkWithResult = !std::is_void_v<std::invoke_result_t<Function&, Transaction&>>;
+
+namespace detail {
+template <typename Handle, typename Function, typename... Before>
+auto transact(const Handle& handle, Function& work, const Before&... before) {
+  std::optional<std::decay_t<std::invoke_result_t<Function&, Transaction&>>> result;
+  handle.transact(before..., Work([&](Transaction& open) { result.emplace(work(open)); }));
+  return *std::move(result);
+}
+}  // namespace detail
+
 // Copies share the writer and the connections. There is a connection for each thread that needs one
-// at the same time, made anew after a failure. None carries state: transaction pooling is safe.
+// at the same time, made anew after a failure. Transaction pooling is safe.
 // On PostgreSQL, a connection is closed after 5 s without use, unless it is the only idle one.
 class Database {
  public:
@@ -87,13 +106,18 @@ class Database {
   // One statement in autocommit, with $1, $2, … for the values on both engines. Never repeated; one
   // whose answer is lost is an UnknownOutcome.
   Result query(const std::string& sql, const Values& values = {}) const;
-  // The same for a statement that changes nothing, so that a lost answer is a ConnectionError.
+  // As query(), but returns the number of rows that the statement has changed.
+  int64_t execute(const std::string& sql, const Values& values = {}) const {
+    return query(sql, values).changed;
+  }
+  // As query(), for a statement that changes nothing, so that a lost answer is a ConnectionError.
   Result read(const std::string& sql, const Values& values = {}) const;
 
   // Runs work in a transaction (SQLite: BEGIN IMMEDIATE) that asserts nothing. It is committed when
   // work returns and rolled back when that throws. Never repeated: see retry(). UnknownOutcome
   // where the answer to COMMIT is lost.
   void transact(const Work& work) const;
+  auto transact(WorkWithResult auto&& work) const { return detail::transact(*this, work); }
 
  private:
   friend struct Access;

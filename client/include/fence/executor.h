@@ -4,6 +4,8 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
+#include <stop_token>
 #include <string>
 #include <vector>
 
@@ -13,6 +15,7 @@ namespace fence {
 inline namespace client {
 
 class ExecutorState;
+struct Stay;
 struct Tenure;
 
 struct Shard {
@@ -25,16 +28,21 @@ struct ExecutorOptions {
   std::string space;    // made by shard_space_create
   std::string address;  // where others find this process; who registers at it next replaces it
   // Admission for these shards is open: start their work.
-  std::function<void(const std::vector<Shard>&)> on_gained;
+  std::function<void(const std::vector<Shard>&)> on_gained = nullptr;
   // Admission for these is closed: stop their background writers before returning. Their logs still
   // take a last entry, if nobody else has claimed them.
-  std::function<void(const std::vector<Shard>&)> on_lost;
+  std::function<void(const std::vector<Shard>&)> on_lost = nullptr;
   // What failed in the background, and what the two above have thrown. From any thread.
-  std::function<void(const std::exception&)> on_error;
+  // Without it, each outage and each such exception is logged to standard error.
+  std::function<void(const std::exception&)> on_error = nullptr;
   // How long admitted work is waited for after on_lost: 0 to 24 h.
   Duration drain{5000};
   // Ask for a fair share after registering (shard_rebalance). Else it gets what nobody owns.
   bool rebalance = true;
+  // If an Admission shows no progress for this long (100 ms to 24 h), its logs latch, its open
+  // transaction ends, and its shard moves. If on_gained or on_lost runs for this long, renewals
+  // stop until it returns. Both are checked once a second. None means no limit.
+  std::optional<Duration> max_stall = std::nullopt;
 };
 
 // Work for one key that is under way. Its shard is not given up while it exists, for at most
@@ -46,6 +54,13 @@ class Admission {
   ~Admission();
 
   Shard shard() const;
+  // Is stopped when the shard is being given up, just before on_lost. Finish the current step then,
+  // and destroy the admission. A std::stop_callback runs in the thread of on_lost.
+  std::stop_token stop_token() const;
+  // Tells ExecutorOptions::max_stall that the work goes on. It sends nothing. These count as
+  // progress too: the admission itself, open(), the start and the commit of a transact(), and each
+  // commit of a log from open().
+  void progress() const;
 
   // The key's log in a namespace, at the shard's epoch: as Log::open. It is claimed once and kept
   // until it is closed or the shard is given up, which latches it. A refusal gives up this key
@@ -54,18 +69,20 @@ class Admission {
 
   // Database::transact with the shard asserted: for tables that are protected by shard.
   void transact(const Work& work) const;
+  auto transact(WorkWithResult auto&& work) const { return detail::transact(*this, work); }
 
  private:
   friend class Executor;
   Admission(std::shared_ptr<ExecutorState> state, std::string key);
 
   std::shared_ptr<ExecutorState> state_;
-  std::string key_;
+  std::shared_ptr<Stay> stay_;
   std::shared_ptr<Tenure> tenure_;
 };
 
 // Renews at a third of the remaining time, which it counts on CLOCK_BOOTTIME from before the call
-// was sent, and registers again where the lease is gone. A shard is lost when it is asked back, is
+// was sent, and registers again where the lease is gone. It also renews if shards have moved, which
+// it asks every second and after a refused admit(). A shard is lost when it is asked back, is
 // missing in an answer, the lease lapses, or at stop(). Then, in this order: admission closes,
 // on_lost is called, admitted work is drained, the logs latch, the shard is released.
 class Executor {
@@ -88,6 +105,9 @@ class Executor {
   bool owns(const std::string& key) const;
   // Those for which admission is open, ascending.
   std::vector<Shard> shards() const;
+  // Returns the keys of the namespace that belong to these shards, in byte order. It reads all of
+  // the namespace's keys, so pass all gained shards at once. ProgrammingError before start().
+  std::vector<std::string> keys(const std::string& ns, const std::vector<Shard>& shards) const;
   // Of the lease; 0: lapsed.
   Duration remaining() const;
 

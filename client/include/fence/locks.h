@@ -28,7 +28,8 @@ struct LockOptions {
   Duration keep{60000};
   size_t most_kept = 1000;
   std::string node;  // this process among the participants, where the membership lists any
-  // What failed in the background. From any thread; it may close, but must not lock.
+  // What failed in the background. From any thread; it may close, but must not lock. Without it,
+  // each outage is logged to standard error.
   std::function<void(const std::exception&)> on_error;
 };
 
@@ -55,9 +56,13 @@ class Lock {
   // sent. UnknownOutcome or ConnectionError gives the delegation up, so that the next section reads
   // the final outcome.
   void transact(const Work& work) const;
+  auto transact(WorkWithResult auto&& work) const { return detail::transact(*this, work); }
   // The same for rows in a database that need not be the key's home (delegation_accept). Earlier
   // holders are shut out there by the first of these, so read inside it.
   void transact(const Database& database, const Work& work) const;
+  auto transact(const Database& database, WorkWithResult auto&& work) const {
+    return detail::transact(*this, work, database);
+  }
   // Asserts it in the transaction of another Lock of the same home, for a change of several keys.
   void assert_in(Transaction& transaction) const;
 

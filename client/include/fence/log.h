@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "fence/batch.h"
 #include "fence/database.h"
 
 namespace fence {
@@ -71,7 +72,7 @@ class Log {
 
   // Buffers an entry and returns its idx; it is not stored yet. Commits first where 1000 entries or
   // 4 MiB are buffered, or a commit is in doubt. If it throws, no idx was handed out.
-  int64_t add(std::string payload) const;
+  int64_t add(Bytes payload) const;
 
   // Stores what is buffered, all or nothing, in one round trip. Where the answer is lost it finds
   // out what became of the batch and sends it again if need be, as often as Options::backoff says.
@@ -79,10 +80,17 @@ class Log {
   // has; call commit() again, and do not add the entries again. After any error they stay buffered.
   Receipt commit() const;
 
-  // add() and commit(). After UnknownOutcome the entry stays buffered, for commit(); after any
-  // other error it is withdrawn, so append() may be repeated. While an earlier commit is in doubt
-  // and cannot be resolved it is Busy.
-  Receipt append(std::string payload) const;
+  // Stores what is buffered and the batch, all or nothing, and returns the receipt of the last
+  // entry. That takes one round trip if there is an entry. Otherwise it is a transact(), which may
+  // be repeated after any error.
+  //
+  // A lost answer is resolved as by commit(). After UnknownOutcome, a batch with an entry stays
+  // with the handle, so call commit() and do not pass it again. After any other error it is
+  // withdrawn. While an earlier commit is in doubt and cannot be resolved, this throws Busy.
+  Receipt commit(Batch batch) const;
+
+  // Commits a batch of this one entry.
+  Receipt append(Bytes payload) const;
 
   // Commits several logs of one Database in one pipeline: one Sync, one flush. Returns a receipt
   // for each, in order, and none for one that is latched: its refusal keeps no other from being
@@ -93,7 +101,7 @@ class Log {
   // never calls it. A process can still die or pause between the two: a successor that finds the
   // entry must be able to repeat the effect.
   template <typename Effect>
-  decltype(auto) gate(std::string entry, Effect&& effect) const {
+  decltype(auto) gate(Bytes entry, Effect&& effect) const {
     const Receipt receipt = append_for_effect(std::move(entry));
     return std::forward<Effect>(effect)(receipt);
   }
@@ -109,17 +117,35 @@ class Log {
   // DatabaseError also if a trim overtakes it.
   void replay(const Visit& visit, int64_t from_idx = 0) const;
 
-  // Database::transact with the key asserted: for rows of protected tables. Buffered entries are no
-  // part of it. Before the first one, transactions of frozen earlier owners are ended, since they
-  // may hold rows (fence_evict: up to fence.evict_after). Those of one handle come one at a time.
-  void transact(const Work& work) const;
+  // Rebuilds your state: commits what is buffered, calls load with the state of the last
+  // Batch::snapshot if there is one, and then calls visit for each later entry. Throws
+  // DatabaseError if an entry between the snapshot and the log's end is missing.
+  void restore(const std::function<void(const std::string&)>& load, const Visit& visit) const;
 
-  // Small named values of the key, and the trim of entries up to an idx (returns how many went).
-  // Each change is a transact(), and may be repeated after any error.
-  void put(const std::string& name, std::string value) const;
-  std::optional<std::string> get(const std::string& name) const;
+  // Database::transact with the key asserted: for rows of protected tables. Buffered entries are no
+  // part of it, unless the work adds a batch. Before the handle's first transaction or change,
+  // transactions of frozen earlier owners are ended, since they may hold rows (fence_evict: up to
+  // fence.evict_after). Those of one handle come one at a time.
+  void transact(const Work& work) const;
+  auto transact(WorkWithResult auto&& work) const { return detail::transact(*this, work); }
+
+  // Inside this log's transact(): stores what is buffered and the batch if the transaction commits.
+  // They are sent with the COMMIT, so the work does not see them. If its answer is lost and no
+  // entry shows that it has committed, the log latches. ProgrammingError for another Transaction.
+  void add(Transaction& transaction, Batch batch) const;
+
+  // Each of these three commits a Batch with that one change, and so also what is buffered. remove
+  // returns whether the value existed, and drop_prefix how many entries it has removed. If the
+  // answer was lost, they return what a repeat would: false and 0.
+  void put(const std::string& name, Bytes value) const;
   bool remove(const std::string& name) const;
   int64_t drop_prefix(int64_t through_idx) const;
+  // Returns the committed value of that name, or none. It also asks who owns the key.
+  std::optional<std::string> get(const std::string& name) const;
+
+  // Deletes the key with its entries and values, discards what is buffered, and latches the log.
+  // The key can be claimed again only at a higher epoch. It may be repeated after any error.
+  void delete_key() const;
 
   // Asks the database whether this is still the owner; latches and throws Refused if not.
   void check() const;
@@ -130,7 +156,7 @@ class Log {
  private:
   friend struct Access;
   explicit Log(std::shared_ptr<LogState> state) : state_(std::move(state)) {}
-  Receipt append_for_effect(std::string entry) const;
+  Receipt append_for_effect(Bytes entry) const;
 
   std::shared_ptr<LogState> state_;
 };

@@ -74,6 +74,7 @@ class Owner {
   // rows of protected tables. On SQLite it blocks renewals, so keep it well below a third of the
   // lease.
   void transact(const Work& work) const { log().transact(work); }
+  auto transact(WorkWithResult auto&& work) const { return detail::transact(*this, work); }
 
   // Records the run of Session::once or Session::acquire_if_due as done, if this transaction
   // commits. Call it first in the job's main transact(), and let that transaction's exception leave

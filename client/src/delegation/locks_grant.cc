@@ -103,11 +103,9 @@ void LocksState::recall(size_t home, const LockName& name, Slot* slot, const std
     return;
   }
   Pool& pool = *pools_[home];
-  const bool confirmed = run_reported(
-      [&] {
-        pool.run(pool.call("delegation_recall", {name.first, name.second}), Effect::commits);
-      },
-      options_.on_error);
+  const bool confirmed = backgrounds_[home].write([&] {
+    pool.run(pool.call("delegation_recall", {name.first, name.second}), Effect::commits);
+  });
   const Held held(mutex_);
   slot->recalled_token = token;
   slot->recall_again = now() + (confirmed ? Duration(most_delegation_ms) : between_failed_recalls);

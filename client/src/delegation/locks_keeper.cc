@@ -34,12 +34,12 @@ void LocksState::keep(size_t home) {
       break;
     }
     bool notified = false;
-    run_reported([&] { notified = listener.has_news(); }, options_.on_error);
+    backgrounds_[home].look([&] { notified = listener.has_news(); });
     const Instant next = ask_what_is_due(home, listener.socket() >= 0, notified);
     release_unwanted(home);
     homes_[home].doorbell.wait(listener.socket(), next);
   }
-  run_reported([&] { release_at_close(home); }, options_.on_error);
+  backgrounds_[home].write([&] { release_at_close(home); });
 }
 
 // Returns when something is due next.
@@ -52,14 +52,14 @@ Instant LocksState::ask_what_is_due(size_t home, bool listening, bool notified) 
   if (notified || (polls() && now() >= at.poll_at)) {
     at.poll_at = now() + options_.poll;
     held.unlock();
-    const bool done = run_reported([&] { poll(home); }, options_.on_error);
+    const bool done = backgrounds_[home].look([&] { poll(home); });
     held.lock();
     at.poll_at = done ? at.poll_at : now() + std::max(soon, options_.poll);
   }
   if (const Instant sent = now(); sent >= at.renew_at) {
     at.renew_at = Instant::max();
     held.unlock();
-    const bool done = run_reported([&] { renew(home); }, options_.on_error);
+    const bool done = backgrounds_[home].write([&] { renew(home); });
     held.lock();
     if (now() < at.strays_until || (!done && at.grants > 0)) {
       at.renew_at = std::min(at.renew_at, now() + std::min(soon, options_.lease / 6));

@@ -7,7 +7,11 @@ namespace fence {
 inline namespace client {
 
 LocksState::LocksState(std::vector<std::shared_ptr<Pool>> pools, LockOptions options)
-    : pools_(std::move(pools)), options_(std::move(options)), homes_(pools_.size()) {}
+    : pools_(std::move(pools)), options_(std::move(options)), homes_(pools_.size()) {
+  for (const auto& pool : pools_) {
+    backgrounds_.emplace_back(pool.get(), "the holder of record locks", options_.on_error);
+  }
+}
 
 std::shared_ptr<Grant> LocksState::lock(const LockName& name, Duration wait) {
   for (const auto& pool : pools_) {
@@ -86,15 +90,13 @@ std::optional<bool> LocksState::release_token(size_t home, const LockName& name,
                                               const std::string& token) {
   Pool& pool = *pools_[home];
   std::optional<bool> released;
-  run_reported(
-      [&] {
-        const Statement statement =
-            pool.call("delegation_release", {name.first, name.second, holder_, token});
-        released = pool.run(statement, Effect::commits, pool.timeout_within(options_.lease))
-                       .value()
-                       .integer() != 0;
-      },
-      options_.on_error);
+  backgrounds_[home].write([&] {
+    const Statement statement =
+        pool.call("delegation_release", {name.first, name.second, holder_, token});
+    released = pool.run(statement, Effect::commits, pool.timeout_within(options_.lease))
+                   .value()
+                   .integer() != 0;
+  });
   if (released != true) {  // it was lost, or a renewal has overtaken the token
     const Held held(mutex_);
     expect_strays(home, Duration(0));

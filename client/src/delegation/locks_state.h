@@ -9,6 +9,7 @@
 #include <memory>
 #include <set>
 
+#include "client/src/background.h"
 #include "client/src/delegation/home_map.h"
 #include "client/src/doorbell.h"
 #include "client/src/json.h"
@@ -123,6 +124,7 @@ class LocksState : public ProcessLocal, public std::enable_shared_from_this<Lock
   const std::vector<std::shared_ptr<Pool>> pools_;
   const LockOptions options_;
   const std::string holder_ = random_uuid();
+  std::deque<Background> backgrounds_;  // one for each pool
   Threads threads_;
 
   // Guards the rest. Never held across a statement or a callback.

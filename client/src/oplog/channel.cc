@@ -10,16 +10,6 @@ namespace {
 // Large batches get time for this rate.
 constexpr size_t bytes_per_ms = 1000;
 
-Duration time_to_send(const std::vector<Statement>& statements) {
-  size_t bytes = 0;
-  for (const Statement& statement : statements) {
-    for (const Value& value : statement.values) {
-      bytes += value.text().size();
-    }
-  }
-  return Duration(bytes / bytes_per_ms);
-}
-
 }  // namespace
 
 // A place in the line, and then the use of a connection, for as long as this exists.
@@ -205,7 +195,8 @@ std::vector<Result> Channel::run_all(const std::vector<Statement>& statements, E
   const bool reads_entries = statements.at(0).binary_rows;
   const Duration limit = reads_entries
                              ? pool_->options.timeout
-                             : std::min(pool_->options.timeout, timeout + time_to_send(statements));
+                             : std::min(pool_->options.timeout,
+                                        timeout + Duration(size_of(statements) / bytes_per_ms));
   pool_->require_no_transaction();
   Turn turn(this, Turn::Use::call, std::move(series));
   const Instant end = now() + pool_->options.timeout;
@@ -229,8 +220,8 @@ std::vector<Result> Channel::run_all(const std::vector<Statement>& statements, E
   return pool_->run_all(statements, effect, terms);
 }
 
-void Channel::transact(const std::optional<Statement>& assertion, const Work& work, Terms terms,
-                       const std::function<void()>& waiting) {
+void Channel::lend(Terms terms, const std::function<void()>& waiting,
+                   const std::function<void(const Terms&)>& use) {
   Turn turn(this, Turn::Use::transaction, {});
   const Instant logs_at = now() + long_wait;
   const auto wait_and_log = [&] {
@@ -246,7 +237,7 @@ void Channel::transact(const std::optional<Statement>& assertion, const Work& wo
     turn.await(wait_and_log);
   } while (!turn.connect_or_rejoin(terms));
   terms.on_broken_off = [&] { turn.leave(); };
-  pool_->transact(assertion, work, terms);
+  use(terms);
 }
 
 void Channel::give_way() {

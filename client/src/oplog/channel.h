@@ -35,10 +35,11 @@ class Channel : public std::enable_shared_from_this<Channel> {
   std::vector<Result> run_all(const std::vector<Statement>& statements, Effect effect,
                               std::vector<Series> series, const std::function<bool()>& abandoned,
                               std::optional<Duration> shorter = {});
-  // Pool::transact. While it waits for a connection, it repeatedly calls `waiting`, which ends the
-  // wait if it throws.
-  void transact(const std::optional<Statement>& assertion, const Work& work, Terms terms,
-                const std::function<void()>& waiting);
+  // Calls `use` with the terms and a connection for a transaction of the application, which may
+  // take long. While it waits for one, it repeatedly calls `waiting`, which ends the wait if it
+  // throws.
+  void lend(Terms terms, const std::function<void()>& waiting,
+            const std::function<void(const Terms&)>& use);
 
   // For when the renewals cannot log in, perhaps because the server is full. The calls then keep to
   // one connection for growth_pause, so that the renewals find an idle one.

@@ -48,6 +48,21 @@ std::pair<Value, Value> encode_entries(Engine engine, const std::vector<Entry>& 
           Value::bytes(std::move(payloads))};
 }
 
+Value encode_snapshot(int64_t idx, const std::string& state) {
+  return Value::bytes(std::to_string(idx) + "\n" + state);
+}
+
+int64_t decode_snapshot(std::string* value) {
+  int64_t idx = -1;
+  const char* end = std::from_chars(value->data(), value->data() + value->size(), idx).ptr;
+  if (idx < 0 || *end != '\n') {
+    throw DatabaseError(std::string("the value ") + snapshot_name +
+                        " was not stored by Batch::snapshot");
+  }
+  value->erase(0, end + 1 - value->data());
+  return idx;
+}
+
 Statement read_entries(const Pool& pool, const std::string& ns, const std::string& key,
                        int64_t from_idx, int64_t to_idx, size_t max) {
   return pool.on_primary(call_read(pool, ns, key, from_idx, to_idx, max));

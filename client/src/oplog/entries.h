@@ -14,6 +14,13 @@ inline namespace client {
 // The arguments idxs and payloads of fenced_append_many.
 std::pair<Value, Value> encode_entries(Engine engine, const std::vector<Entry>& entries);
 
+// The value that holds a log's snapshot: the last idx that it covers in decimal, a newline, and the
+// application's state.
+constexpr const char* snapshot_name = "fence.snapshot";
+Value encode_snapshot(int64_t idx, const std::string& state);
+// Leaves only the state in the value, and returns the idx. DatabaseError if it has another form.
+int64_t decode_snapshot(std::string* value);
+
 // oplog_read.
 Statement read_entries(const Pool& pool, const std::string& ns, const std::string& key,
                        int64_t from_idx, int64_t to_idx, size_t max);

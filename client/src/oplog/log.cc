@@ -8,17 +8,6 @@ inline namespace client {
 
 namespace {
 
-// In a transaction, not in autocommit: one that is stuck in the network then cannot land after a
-// later change of the same value, since changes of one owner wait for each other.
-int64_t change(LogState* log, const char* function, Values more) {
-  const Statement statement = log->call(function, std::move(more));
-  int64_t answer = 0;
-  log->transact([&](Transaction& transaction) {
-    answer = transaction.query(statement.sql, statement.values).value().integer();
-  });
-  return answer;
-}
-
 // reading: of read_entries or read_page, from from_idx.
 std::vector<Entry> read_unowned(Pool* pool, const std::string& ns, const std::string& key,
                                 int64_t from_idx, const Statement& reading) {
@@ -47,19 +36,25 @@ std::optional<int64_t> Log::last_idx() const {
   return last < 0 ? std::nullopt : std::optional(last);
 }
 
-int64_t Log::add(std::string payload) const { return usable(state_)->add(std::move(payload)); }
+int64_t Log::add(Bytes payload) const { return usable(state_)->add(std::move(payload).take()); }
+
+void Log::add(Transaction& transaction, Batch batch) const {
+  usable(state_)->add(transaction, std::move(batch));
+}
 
 Receipt Log::commit() const {
   const auto log = usable(state_);
   return Access::receipt(*log, log->commit());
 }
 
-Receipt Log::append(std::string payload) const {
+Receipt Log::commit(Batch batch) const {
   const auto log = usable(state_);
-  return Access::receipt(*log, log->append(std::move(payload)));
+  return Access::receipt(*log, log->commit(std::move(batch)).idx);
 }
 
-Receipt Log::append_for_effect(std::string entry) const {
+Receipt Log::append(Bytes payload) const { return commit(Batch(std::move(payload))); }
+
+Receipt Log::append_for_effect(Bytes entry) const {
   const Log log = *this;
   const Receipt receipt = log.append(std::move(entry));
   if (const std::optional<Latch> meanwhile = log.latch()) {
@@ -98,10 +93,37 @@ void Log::replay(const Visit& visit, int64_t from_idx) const {
   replay_pages([&](int64_t from) { return log->read(from, std::nullopt); }, from_idx, visit);
 }
 
+// An entry that is in doubt is resolved first, or it would be replayed without its rows.
+void Log::restore(const std::function<void(const std::string&)>& load, const Visit& visit) const {
+  const Log log = *this;
+  const int64_t end = log.commit().idx();
+  std::optional<std::string> snapshot = log.get(snapshot_name);
+  int64_t last = snapshot ? decode_snapshot(&*snapshot) : 0;
+  const auto require_no_gap = [&](bool holds) {
+    if (!holds) {
+      throw DatabaseError("the log of the key " + name_of(log.ns(), log.key()) +
+                          " cannot be restored, because it lacks idx " + std::to_string(last + 1) +
+                          "; hint: trim a log only through the idx that its snapshot covers");
+    }
+  };
+  if (snapshot) {
+    load(*snapshot);
+  }
+  const auto visit_next = [&](const Entry& entry) {
+    require_no_gap(entry.idx - 1 <= last);
+    last = entry.idx;
+    visit(entry);
+  };
+  if (!snapshot || last < end) {
+    log.replay(visit_next, snapshot ? last + 1 : 0);
+  }
+  require_no_gap(last >= end);
+}
+
 void Log::transact(const Work& work) const { usable(state_)->transact(work); }
 
-void Log::put(const std::string& name, std::string value) const {
-  change(usable(state_).get(), "fenced_put", {name, Value::bytes(std::move(value))});
+void Log::put(const std::string& name, Bytes value) const {
+  commit(std::move(Batch().put(name, std::move(value))));
 }
 
 std::optional<std::string> Log::get(const std::string& name) const {
@@ -114,12 +136,14 @@ std::optional<std::string> Log::get(const std::string& name) const {
 }
 
 bool Log::remove(const std::string& name) const {
-  return change(usable(state_).get(), "fenced_remove", {name}) != 0;
+  return usable(state_)->commit(Batch().remove(name)).answer != 0;
 }
 
 int64_t Log::drop_prefix(int64_t through_idx) const {
-  return change(usable(state_).get(), "fenced_drop_prefix", {through_idx});
+  return usable(state_)->commit(Batch().drop_prefix(through_idx)).answer;
 }
+
+void Log::delete_key() const { usable(state_)->delete_key(); }
 
 void Log::close() const {
   if (is_usable(state_)) {

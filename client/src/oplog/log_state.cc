@@ -1,4 +1,5 @@
-// Opening, latching and reading. Buffering and committing: log_commit.cc.
+// Opening, latching and reading. Commits are in log_commit.cc, and transactions in
+// log_transaction.cc.
 #include "client/src/oplog/log_state.h"
 
 #include "client/src/attempts.h"
@@ -43,11 +44,7 @@ void LogState::claim() {
   if (claimed_) {
     return;
   }
-  const Statement statement =
-      is_fenced() ? call("oplog_metadata_upsert")
-                  : pool->on_primary({"SELECT last_idx FROM " + pool->qualified("oplog_status") +
-                                          " WHERE namespace = $1 AND key = $2",
-                                      {ns, key}});
+  const Statement statement = is_fenced() ? call("oplog_metadata_upsert") : ask_last_idx();
   try {
     insist([&] {
       const Value last = pool->run(statement, Effect::commits).value();
@@ -135,9 +132,7 @@ void LogState::set_latch(const Error& reason) {
   const auto listener = std::exchange(on_latch_, nullptr);
   changed_.notify_all();
   lock.unlock();
-  if (breaker_) {
-    breaker_->trip();
-  }
+  breaker_.trip();
   if (listener) {
     listener(why);
   }
@@ -203,13 +198,23 @@ void LogState::end_frozen_transactions() {
   }
 }
 
-Result LogState::read_as_owner(const Statement& reading) {
-  std::vector<Statement> statements = {reading};
+Statement LogState::ask_last_idx() const {
+  return pool->on_primary({"SELECT last_idx FROM " + pool->qualified("oplog_status") +
+                               " WHERE namespace = $1 AND key = $2",
+                           {ns, key}});
+}
+
+std::vector<Statement> LogState::as_owner(Statement reading) const {
+  std::vector<Statement> statements = {std::move(reading)};
   if (is_fenced()) {
     statements.push_back(call("fence_check"));
   }
+  return statements;
+}
+
+Result LogState::read_as_owner(const Statement& reading) {
   Result result;
-  insist([&] { result = std::move(run_all(statements, Effect::none).at(0)); });
+  insist([&] { result = std::move(run_all(as_owner(reading), Effect::none).at(0)); });
   return result;
 }
 
@@ -255,49 +260,14 @@ std::vector<Entry> LogState::read(int64_t from_idx, std::optional<size_t> max) {
   return entries;
 }
 
-void LogState::transact(const Work& work) {
+void LogState::delete_key() {
   require_open();
   const Turn turn = take_turn();
-  transacting_ = true;
-  const std::shared_ptr<void> done(nullptr, [this](void* /*none*/) { transacting_ = false; });
-  if (in_doubt_) {
-    flush_earlier();
-  }
-  if (!evicted_) {
-    insist([this] { end_frozen_transactions(); });
-    evicted_ = true;
-  }
-  require_open();
-  Terms terms =
-      channel_ ? Terms{channel_->timeout, [this] { return latch().has_value(); }} : Terms{};
-  terms.breaker = breaker_.get();
-  const Work owned_work = [&](Transaction& transaction) {
-    note_progress();
-    work(transaction);
-    require_open();
-  };
-  const auto waiting = [this] {
-    require_open();
-    note_progress();
-  };
-  const auto first = is_fenced() ? std::optional(call("fence_assert")) : std::nullopt;
-  try {
-    channel_ ? channel_->transact(first, owned_work, terms, waiting)
-             : pool->transact(first, owned_work, terms);
-    note_progress();
-  } catch (const Error& error) {
-    if (ends_handle(error)) {
-      set_latch(error);
-    } else if (error.kind() == ErrorKind::connection || error.kind() == ErrorKind::unknown) {
-      // A successor may have evicted the session. Or it lives on, cut off, with the locks of rows.
-      run_reported([this] { check(); }, nullptr);
-      evicted_ = false;
-    }
-    if (error.kind() != ErrorKind::unknown) {
-      require_open();
-    }
-    throw;
-  }
+  evict_once();
+  insist([this] { run(call("fenced_delete"), Effect::commits); });
+  buffer_.clear();
+  in_doubt_ = false;
+  set_latch(Refused("the key was deleted"));
 }
 
 }  // namespace client

@@ -31,7 +31,13 @@ class LogState : public ProcessLocal {
                                         const std::string& key, int64_t epoch);
   int64_t add(std::string payload);
   int64_t commit();
-  int64_t append(std::string payload);
+  struct Committed {
+    int64_t idx;
+    int64_t answer;  // of the batch's last change, if that is a call and its answer has come
+  };
+  Committed commit(Batch batch);
+  void add(const Transaction& transaction, Batch batch);
+  void delete_key();
   // Without max, one page of a replay.
   std::vector<Entry> read(int64_t from_idx, std::optional<size_t> max);
   void transact(const Work& work);
@@ -43,8 +49,8 @@ class LogState : public ProcessLocal {
   // Instead of open(), for a key that a session has taken. Call it before sharing the handle.
   // evicted: taking it has ended the frozen transactions of earlier owners.
   void set_acquired(int64_t last_idx, bool evicted, std::shared_ptr<Channel> channel);
-  // Also before sharing it. Otherwise a transact() whose work hangs keeps its locks until evicted.
-  void end_transaction_at_latch() { breaker_ = std::make_unique<Breaker>(); }
+  // Otherwise a transact() whose work hangs keeps its locks until it is evicted.
+  void end_transaction_at_latch() noexcept { breaks_at_latch_ = true; }
   // From then on it is latched for this reason, whichever thread looks first. False if the time
   // that was set before has come: that is final.
   bool set_lapse(Instant time, const char* reason);
@@ -74,41 +80,81 @@ class LogState : public ProcessLocal {
  private:
   using Turn = std::unique_lock<std::mutex>;
 
+  // At its end, withdraws what was staged since its beginning, unless that is in doubt.
+  class Withdrawal {
+   public:
+    explicit Withdrawal(LogState* log) : log_(log), kept_(log->buffer_.size()) {}
+    Withdrawal(const Withdrawal&) = delete;
+    ~Withdrawal();
+
+   private:
+    LogState* log_;
+    size_t kept_;
+  };
+
   Turn take_turn();
   bool is_fenced() const noexcept { return pool->fencing == Fencing::required; }
   bool ends_handle(const Error& error) const;
+  Statement ask_last_idx() const;
+  std::vector<Statement> as_owner(Statement reading) const;
   // In autocommit, once; by the channel if there is one.
   std::vector<Result> run_all(const std::vector<Statement>& statements, Effect effect);
   Result run(const Statement& statement, Effect effect);
   void insist(const std::function<void()>& step);
   void end_frozen_transactions();
 
-  // With the turn.
+  // All others need the turn.
   void claim();
   void require_trimmed();
-  int64_t buffer(std::string payload);
+
+  // log_commit.cc
+  void make_room();
+  int64_t last_buffered() const;
+  void buffer(std::string payload);
+  void stage(Batch batch);
+  bool can_guard_changes() const { return !buffer_.empty() && pool->has_append_new; }
   void flush();
   void flush_earlier();
+  [[noreturn]] void give_up(const Error& why);
   bool is_stored();
-  Statement batch() const;
-  static void send(const std::vector<LogState*>& logs);
+  bool has_entries(const std::vector<Entry>& entries);
+  bool ends_at(int64_t idx);
+  Statement append_call(const char* function, const std::vector<Entry>& entries) const;
+  std::vector<Statement> pending() const;
+  std::vector<Result> send_pending(bool is_resend);
+  void send();
+  void take_first_answer(const std::vector<Result>& results);
   void settle();
 
+  // log_transaction.cc
+  void evict_once();
+  void borrow(const Terms& terms, const std::function<void(const Terms&)>& use);
+  void run_transaction(const Work& work);
+  void send_in(OwnTransaction* transaction);
+  void recover(const Error& error);
+
   std::shared_ptr<Channel> channel_;
-  std::unique_ptr<Breaker> breaker_;
+  Breaker breaker_;
+  std::atomic<bool> breaks_at_latch_ = false;
   std::atomic<Instant> last_progress_ = Instant();
 
-  // Held across statements; guards the four below. Taken before mutex_.
+  // Held across statements; guards the rest of this block. Taken before mutex_.
   std::mutex turn_;
   bool claimed_ = false;
   bool evicted_ = false;  // no frozen transaction is left that could hold rows
   std::vector<Entry> buffer_;
   size_t buffered_bytes_ = 0;
+  std::vector<Statement> changes_;  // They commit with the buffer.
+  int64_t trims_through_ = -1;      // the highest idx that the changes trim
+  int64_t last_answer_ = 0;
+  bool joins_transaction_ = false;  // The buffer and the changes commit with the open transaction.
+  bool has_whole_batches_ = true;
 
   // Written with the turn, read by anybody.
   std::atomic<int64_t> committed_ = -1;
   std::atomic<bool> in_doubt_ = false;  // buffer_ was sent and is not answered; it stays as it is
   std::atomic<bool> transacting_ = false;
+  std::atomic<const Transaction*> transaction_ = nullptr;
 
   // Never held across a statement or a callback.
   std::mutex mutex_;

@@ -35,23 +35,44 @@ void ExecutorState::keep() {
                       : pause_after(failures, {0, least_between_renewals,
                                                std::min(lease_.granted() / 6, Duration(2000))});
     wait_until(changed_, held, now() + pause, [this] { return drained_; });
-    wait_until(changed_, held, lease_.renewal(),
-               [this] { return drained_ || renew_soon_ || wants_share_ || !registered_; });
+    wait_for_renewal(held);
     if (drained_) {
       break;
     }
     const bool registered = registered_;
     held.unlock();
-    const bool done = run_reported(
-        [&] {
-          registered ? renew() : register_lease();
-          ask_for_share();
-        },
-        options_.on_error);
+    const bool done = background_.write([&] {
+      registered ? renew() : register_lease();
+      ask_for_share();
+    });
     failures = done ? 0 : std::min(failures + 1, 30);
     held.lock();
   }
   deregister(held);
+}
+
+// Stalls are checked first, because a renewal could wait for the lock of work that hangs.
+void ExecutorState::wait_for_renewal(Held& held) {
+  const auto is_due = [this] {
+    return renew_soon_ || wants_share_ || !registered_ || now() >= lease_.renewal();
+  };
+  while (!drained_) {
+    if (options_.max_stall) {
+      depose_stalled(held);
+    }
+    if (has_hanging_callback(held)) {
+      wait_until(changed_, held, Instant::max(),
+                 [this] { return !callback_ || !callback_->is_reported; });
+    } else if (is_due()) {
+      return;
+    } else if (now() >= next_look()) {
+      look_at_revision(held);
+    } else {
+      const Instant look = next_look();
+      wait_until(changed_, held, std::min(look, lease_.renewal()),
+                 [&] { return drained_ || is_due() || next_look() < look; });
+    }
+  }
 }
 
 void ExecutorState::deregister(Held& held) {
@@ -61,7 +82,7 @@ void ExecutorState::deregister(Held& held) {
   registered_ = false;
   lease_.end();
   held.unlock();
-  run_reported([&] { pool_->run(farewell, Effect::commits, timeout); }, options_.on_error);
+  background_.write([&] { pool_->run(farewell, Effect::commits, timeout); });
 }
 
 // A lease that has only lapsed is taken up again, with its epochs; one that has ended never is.

@@ -10,6 +10,8 @@ inline namespace client {
 
 namespace {
 
+constexpr size_t keys_in_page = 10000;
+
 Error lapse() { return local_error(Code::lease_not_found, "this executor has no valid lease"); }
 
 Error not_ours(int shard) {
@@ -98,39 +100,81 @@ Duration ExecutorState::remaining() {
   return left_until(lease_.deadline());
 }
 
-// Reads the clock itself: after a pause no thread of the library need have run yet.
-std::shared_ptr<Tenure> ExecutorState::admit(const std::string& key) {
-  const Held held(mutex_);
+std::vector<std::string> ExecutorState::keys(const std::string& ns,
+                                             const std::vector<Shard>& shards) {
+  Held held(mutex_);
+  require_started();
+  const int shard_count = shard_count_;
+  held.unlock();
+  std::set<int> wanted;
+  for (const Shard& shard : shards) {
+    wanted.insert(shard.number);
+  }
+  std::vector<std::string> found;
+  for (Value after; !wanted.empty();) {
+    const Result page = pool_->insist(
+        pool_->on_primary(pool_->rows_of("oplog_keys", {ns, "", after, keys_in_page})),
+        Effect::none);
+    for (const Values& row : page.rows) {
+      if (wanted.contains(shard_of(row[0].text(), shard_count))) {
+        found.push_back(row[0].text());
+      }
+    }
+    if (page.rows.size() < keys_in_page) {
+      break;
+    }
+    after = page.rows.back()[0];
+  }
+  return found;
+}
+
+void ExecutorState::require_started() const {
   if (!started_) {
     throw ProgrammingError("the executor has not been started");
   }
+}
+
+// Reads the clock itself: after a pause no thread of the library need have run yet.
+std::shared_ptr<Tenure> ExecutorState::admit(const std::shared_ptr<Stay>& stay) {
+  const Held held(mutex_);
+  require_started();
   if (!lease_.is_alive(now())) {
     lapse().raise();
   }
-  const int shard = shard_of(key, shard_count_);
+  const int shard = shard_of(stay->key, shard_count_);
   const auto found = tenures_.find(shard);
   if (found == tenures_.end() || found->second->loss) {
+    if (!std::exchange(look_soon_, true)) {  // The caller may know of a move before this executor.
+      changed_.notify_all();
+    }
     not_ours(shard).raise();
   }
-  ++found->second->admitted;
+  found->second->stays.insert(stay);
   return found->second;
 }
 
-void ExecutorState::leave(Tenure* tenure) {
+void ExecutorState::leave(Tenure* tenure, const std::shared_ptr<Stay>& stay) {
   const Held held(mutex_);
-  if (--tenure->admitted == 0 && tenure->loss) {
+  tenure->stays.erase(stay);
+  if (tenure->stays.empty() && tenure->loss) {
     changed_.notify_all();
   }
 }
 
-std::shared_ptr<LogState> ExecutorState::open(const std::shared_ptr<Tenure>& tenure,
-                                              const std::string& ns, const std::string& key) {
+std::shared_ptr<LogState> ExecutorState::open(const std::shared_ptr<Tenure>& tenure, Stay* stay,
+                                              const std::string& ns) {
+  const std::string& key = stay->key;
   Held held(mutex_);
   const bool was_over = tenure->over;
   held.unlock();
   auto log = was_over ? make_local<LogState>(pool_, ns, key, tenure->shard.epoch, pool_->writer)
                       : LogState::open(pool_, ns, key, tenure->shard.epoch);
+  stay->progress = now();
   held.lock();
+  if (options_.max_stall) {
+    log->end_transaction_at_latch();
+    stay->logs.insert(log);
+  }
   if (tenure->over) {
     held.unlock();
     log->set_latch(*tenure->loss);
@@ -146,15 +190,19 @@ std::shared_ptr<LogState> ExecutorState::open(const std::shared_ptr<Tenure>& ten
   return log;
 }
 
-void ExecutorState::transact(Tenure* tenure, const Work& work) {
+void ExecutorState::transact(Tenure* tenure, Stay* stay, const Work& work) {
   if (const Held held(mutex_); tenure->over) {
     tenure->loss->raise();
   }
   const Shard shard = tenure->shard;
+  Terms terms;
+  terms.breaker = &stay->breaker;
+  stay->progress = now();
   try {
     pool_->transact(pool_->call("fence_assert_shard",
                                 {options_.space, shard.number, shard.epoch, pool_->writer}),
-                    work);
+                    work, terms);
+    stay->progress = now();
   } catch (const Refused& refusal) {
     const Held held(mutex_);
     if (refusal.detail().shard == shard.number && !tenure->loss) {

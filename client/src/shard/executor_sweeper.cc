@@ -32,24 +32,36 @@ Instant ExecutorState::next_sweep() const {
   return next;
 }
 
-void ExecutorState::announce(Held& held,
+void ExecutorState::announce(Held& held, const char* name,
                              const std::function<void(const std::vector<Shard>&)>& callback,
                              const std::vector<Shard>& shards) {
   if (callback && !shards.empty()) {
+    callback_ = Callback{name};
     held.unlock();
-    run_reported([&] { callback(shards); }, options_.on_error);
+    background_.call_back(name, [&] { callback(shards); });
     held.lock();
+    callback_.reset();
   }
 }
 
 bool ExecutorState::announce_losses(Held& held) {
   std::vector<Shard> lost;
+  std::vector<std::stop_source> stops;
   for (const auto& [shard, tenure] : tenures_) {
     if (tenure->loss && !tenure->drain_end) {
       lost.push_back(tenure->shard);
+      stops.push_back(tenure->stop);
     }
   }
-  announce(held, options_.on_lost, lost);
+  const auto stop_work = [&](const std::vector<Shard>& shards) {
+    for (std::stop_source& stop : stops) {
+      stop.request_stop();
+    }
+    if (options_.on_lost) {
+      options_.on_lost(shards);
+    }
+  };
+  announce(held, "on_lost", stop_work, lost);
   for (const Shard& shard : lost) {
     tenures_.at(shard.number)->drain_end = now() + options_.drain;
   }
@@ -61,7 +73,7 @@ bool ExecutorState::latch_drained(Held& held) {
   const size_t before = tenures_.size();
   for (auto place = tenures_.begin(); place != tenures_.end();) {
     Tenure& tenure = *place->second;
-    tenure.over = tenure.drain_end && (tenure.admitted == 0 || now() >= *tenure.drain_end);
+    tenure.over = tenure.drain_end && (tenure.stays.empty() || now() >= *tenure.drain_end);
     if (!tenure.over) {
       ++place;
       continue;
@@ -98,11 +110,12 @@ bool ExecutorState::release_revoked(Held& held) {
       pool_->call("shard_release", {options_.space, executor_, numbers.dump()});
   const Duration timeout = pool_->timeout_within(lease_.granted());
   held.unlock();
-  const bool done =
-      run_reported([&] { pool_->run(statement, Effect::commits, timeout); }, options_.on_error);
+  const bool done = background_.write([&] { pool_->run(statement, Effect::commits, timeout); });
   held.lock();
   if (!done) {
     release_again_ = now() + Duration(250);
+    renew_soon_ = true;  // If only the answer was lost, the shards may be back at a new epoch.
+    changed_.notify_all();
     return true;
   }
   for (const Shard& shard : drained) {
@@ -123,7 +136,7 @@ bool ExecutorState::announce_gains(Held& held) {
       (tenures_[shard] = std::make_shared<Tenure>())->shard = gained.back();
     }
   }
-  announce(held, options_.on_gained, gained);
+  announce(held, "on_gained", options_.on_gained, gained);
   return !gained.empty();
 }
 

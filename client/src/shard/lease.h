@@ -24,6 +24,7 @@ class Lease {
   bool is_alive(Instant at) const noexcept { return at < deadline_; }
   Instant deadline() const noexcept { return deadline_; }
   Instant renewal() const noexcept { return deadline_ - granted_ + granted_ / 3; }
+  int64_t revision() const noexcept { return version_.second; }
   Duration granted() const noexcept { return granted_; }
 
   // Of the last answer: the epoch of each shard, and which of them are asked back.

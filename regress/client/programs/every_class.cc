@@ -1,5 +1,4 @@
-// Uses each class through the headers of the last release, so it stands for a binary that meets
-// today's library.
+// Uses each class as a program of the last release does.
 //
 // usage: every_class URL, of an empty database. Exits with 0, or prints the line that failed.
 #include <fence/client.h>
