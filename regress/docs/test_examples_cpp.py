@@ -1,4 +1,4 @@
-"""The examples of examples/cpp on both engines."""
+"""The examples of examples/cpp on both engines. The worker has regress/client/test_worker.py."""
 import re
 import subprocess
 
@@ -30,25 +30,6 @@ def freeze_harmlessly(url):
         claim = [variant.built("client/fence"), "claim", "probe", "probe", "1", "--timeout=500", f"--url={url}"]
         return subprocess.run(claim, capture_output=True, check=False).returncode != BUSY
     return lambda program: wait_until(lambda: others_can_write(program))
-
-
-def test_jobs_of_a_frozen_worker_are_finished_once(example, freeze, database):
-    def freeze_within_a_job():
-        """After a job's last step, it may have no write left that could be refused."""
-        freeze(first)
-        return first.said().endswith(("reserve\n", "charge\n")) or first.thaw()
-
-    worker = example("worker")
-    first = worker("first")
-    first.wait_until_it_says("order-2: reserve")
-    wait_until(freeze_within_a_job)
-    second = worker("second")
-    assert second.process.wait(LONGEST) == 0
-    first.thaw()
-    assert first.process.wait(LONGEST) == 0
-    assert "refused: ZF0" in first.said()
-    assert database.rows("SELECT count(*), count(DISTINCT id), count(DISTINCT worker) FROM finished") == [(8, 8, 2)]
-    assert database.rows("SELECT payload FROM oplog_entries ORDER BY key, idx") == [(b"reserve",), (b"charge",), (b"ship",)] * 8
 
 
 def test_frozen_leader_writes_nothing_behind_its_successor(example, freeze, database):
