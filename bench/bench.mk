@@ -9,7 +9,7 @@ bench:  ## compare Fence with plain SQL; PARTS="append batch" selects parts
 bench-quick:  ## measure only the performance targets
 bench bench-quick:
 	@scripts/deps bench
-	@$(MAKE) --no-print-directory -s -j$(JOBS) sqlite pg sql-edition $(CLIENT)/fence clients node-modules node-pg $(addprefix $(BENCH)/,load held_lock trips cycles sqlite sqlite_protected)
+	@$(MAKE) --no-print-directory -s -j$(JOBS) sqlite pg sql-edition $(CLIENT)/fence clients node-modules node-pg $(addprefix $(BENCH)/,load held_lock trips cycles invocations runtime_calls sqlite sqlite_protected)
 	@$(PYTHON) bench/run.py --scale $(SCALE) $(PARTS)
 
 $(BENCH)/load: bench/load.cc bench/load_client.h Makefile
@@ -19,9 +19,12 @@ $(BENCH)/load: bench/load.cc bench/load_client.h Makefile
 $(BENCH)/held_lock: bench/held_lock.cc $(CLIENT)/libfence_client.a
 $(BENCH)/trips: bench/trips/calls.cc $(CLIENT)/libfence_client.a
 $(BENCH)/cycles: bench/cycles/callers.cc $(CLIENT)/libfence_client.a
-$(BENCH)/held_lock $(BENCH)/trips $(BENCH)/cycles:
+$(BENCH)/invocations: bench/invocations/agents.cc bench/invocations/peer.h $(CLIENT)/libfence_client.a
+$(BENCH)/invocations: COUNT_TRIPS := -Wl,--wrap=PQpipelineSync
+$(BENCH)/runtime_calls: bench/invocations/calls.cc $(CLIENT)/libfence_client.a
+$(addprefix $(BENCH)/,held_lock trips cycles invocations runtime_calls):
 	@mkdir -p $(@D)
-	$(CXX) $(COMMON) $(CLIENT_INCLUDES) -o $@ $^ $(CLIENT_LIBS)
+	$(CXX) $(COMMON) $(CLIENT_INCLUDES) -o $@ $(filter-out %.h,$^) $(CLIENT_LIBS) $(COUNT_TRIPS)
 
 $(BENCH)/%: bench/%.cc $(wildcard bench/*.h) Makefile
 	@mkdir -p $(@D)

@@ -104,6 +104,8 @@ WRITES = [
     call(f"INSERT INTO fenced_append VALUES ({OWNER}, {{n}}, 'x')", label="INSERT of an entry"),
     call(f"fenced_append_many({OWNER}, ARRAY[{{n}}], ARRAY['x'::bytea])", engine="pg"),
     call(f"fenced_append_many({OWNER}, '[{{n}}]', fence_blobs('x'))", engine="sqlite"),
+    call(f"fenced_append_new({OWNER}, ARRAY[{{n}}], ARRAY['x'::bytea])", engine="pg"),
+    call(f"fenced_append_new({OWNER}, '[{{n}}]', fence_blobs('x'))", engine="sqlite"),
     call(f"fenced_put({OWNER}, 'v', 'x'); fenced_put_text({OWNER}, 'v', 'y');"
          f" fenced_remove({OWNER}, 'v')"),
     call(f"fenced_drop_prefix({OWNER}, {{n}} - 1000000)"),
@@ -139,6 +141,8 @@ WRITES = [
          " COMMIT"),
     # These choose among all executors.
     call("shard_rebalance('s')", "executors"),
+    call("shard_revision('s')", "executors"),
+    call("shard_depose('s', 0)", "executors"),
     call(f"{RENEW}; shard_release('s', {EXECUTOR}, '[{{shards[0][shard]}}]');"
          " shard_rebalance('s')", "executors"),
     call(f"executor_register('s', '{{new}}', {W}, '{{new}}'); executor_deregister('s', '{{new}}')",

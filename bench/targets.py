@@ -8,7 +8,7 @@ HOLDS = {"<=": operator.le, "<": operator.lt, ">=": operator.ge, "=": operator.e
 
 # The parts that measure them.
 PARTS = ("job", "objects", "append", "batch", "locks", "campaigns", "rush", "sqlite", "released",
-         "released_extensions", "cycles", "bulk_sql")
+         "released_extensions", "cycles", "bulk_sql", "invocations")
 TARGETS = [
     ("a job on psycopg 3 or pg: round trips added to a statement", "job.added_trips", "<= 0"),
     ("… in transactions, time vs an advisory lock, with 1 ms of delay: extension",
@@ -18,6 +18,15 @@ TARGETS = [
       for client, title in CLIENTS.items()),
     *((f"{title}: cycles of 64 callers with 500 ms of work vs advisory locks", f"cycles.{client}.work_ratio", ">= 2")
       for client, title in CLIENTS.items()),
+    ("an invocation in C++ on the extension, one agent: round trips", "invocations.extension.1.trips", "<= 2"),
+    ("… flushes", "invocations.extension.1.flushes", "< 2.05"),
+    ("… the server's instructions vs plain tables", "invocations.instructions_ratio", "<= 1.15"),
+    ("… 64 agents: the server's CPU vs plain tables", "invocations.extension.64.cpu_ratio", "<= 0.5"),
+    ("… commits", "invocations.extension.64.trips", "<= 0.5"),
+    ("… flushes on SQLite", "invocations.sqlite.64.flushes", "<= 0.5"),
+    ("… time of 32 agents vs one, with 40 ms of delay", "invocations.slow_link_ratio", "< 1.6"),
+    ("seconds until a stopped executor's shards are served", "handover.stop", "<= 2"),
+    ("… until a new executor has its share", "handover.join", "<= 3.5"),
     ("loading a row in Django or SQLAlchemy outside a block, CPU vs no hook", "objects.ratio", "<= 1.25"),
     ("PostgreSQL: fenced_append, CPU vs an INSERT", "pg.append.cpu_ratio", "<= 1.15"),
     ("… a batch of 100", "pg.batch100.cpu_ratio", "<= 0.8"),
