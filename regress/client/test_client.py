@@ -30,14 +30,14 @@ def test_code_that_skips_the_commit_does_not_compile(shortcut):
 def test_what_its_page_shows_compiles():
     shown = re.findall(r"```cpp\n(?!//)(.*?)```", (variant.TOP / "docs/guide/cpp.md").read_text(), re.S)
     assert shown and not errors_of(
-        "#include <fence/client.h>\nvoid charge(int64_t), post(std::string), stop_timers_of(std::vector<fence::Shard>);\n"
+        "#include <fence/client.h>\nvoid charge(int64_t), post(std::string);\n"
         "std::chrono::system_clock::time_point scheduled;\nfence::Cancellation stop;\nstd::string url;\n"
         f"void shown(int64_t epoch) {{ {''.join(shown)} }}")
 
 
 @pytest.mark.long
 def test_behind_a_pooler():  # pains 50, 51
-    tests = ["Logs.*", "RecordLocks.Holders*", "RecordLocks.Recalled*", "Executors.Revoked*"]
+    tests = ["Logs.*", "Batches.*", "Groups.*", "RecordLocks.Holders*", "RecordLocks.Recalled*", "Executors.Revoked*"]
     with Server(conf={"shared_preload_libraries": "pg_stat_statements"}) as server, Pooler(server, 4) as pooler:
         said = subprocess.run(
             [variant.built("regress/client"), "--gtest_filter=" + ":".join(f"{test}/postgresql" for test in tests)],
@@ -51,7 +51,7 @@ def test_behind_a_pooler():  # pains 50, 51
 def test_on_the_sql_edition_behind_a_pooler():
     tests = ["Logs.Entries*", "Logs.Values", "Logs.RefusedAppend*", "Logs.RefusedTransaction*", "Logs.OneRefusal*",
              "Logs.EachStep*", "Logs.RefusedFinish*", "Owners.Writes*", "Owners.RefusedWrite*", "Network.Evicted*",
-             "Jobs.TickIsDone*", "Jobs.Overtaken*"]
+             "Jobs.TickIsDone*", "Jobs.Overtaken*", "Batches.AllOrNothing*", "Batches.BatchJoins*", "Groups.Stale*"]
     with SqlServer(conf={"shared_preload_libraries": "pg_stat_statements"}) as server, Pooler(server, 4) as pooler:
         said = subprocess.run(
             [variant.built("regress/client"), "--gtest_filter=" + ":".join(f"{test}/postgresql" for test in tests)],
