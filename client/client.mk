@@ -72,7 +72,7 @@ examples: $(CXX_EXAMPLES)
 $(CXX_EXAMPLES): $(BUILD)/examples/%: $(BUILD)/obj/client/examples/cpp/%.o $(CLIENT)/libfence_client.a
 	$(LINK_CLIENT)
 
-demo-workers: pg-built  ## run three C++ workers on PostgreSQL, freeze one, and check the result
+demo-workers: pg-built
 	@scripts/deps client
 	@$(QUIETLY) $(BUILD)/examples/worker
 	@scripts/pg run examples/cpp/three-workers $(BUILD)/examples/worker

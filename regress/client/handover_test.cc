@@ -119,13 +119,13 @@ TEST_P(Unreported, OutageAndExceptionAreLoggedOnce) {
   const Database database = watched({}, through(proxy));
   options.on_error = nullptr;
   options.on_gained = [](const std::vector<Shard>&) { throw std::runtime_error("no\nagents"); };
-  LockOptions quick;
-  quick.lease = 3s;
+  LockOptions short_lease;
+  short_lease.lease = 3s;
   testing::internal::CaptureStderr();
   {
     Executor executor(database, options);
     executor.start();
-    const Locks locks(database, quick);
+    const Locks locks(database, short_lease);
     const Lock lock = locks.lock("scope", "k");
     proxy.order("refuse 57P03 starting up");
     proxy.order("cut");
