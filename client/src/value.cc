@@ -100,6 +100,11 @@ void Value::require(bool fits, const char* wanted) const {
   }
 }
 
+void Result::reject(size_t column, const Error& why) const {
+  throw ProgrammingError("in column " + std::to_string(column + 1) + " (" +
+                         in_quotes(columns.at(column)) + "), " + why.what());
+}
+
 void Result::require_count(const char* of, size_t found, size_t wanted) {
   if (found != wanted) {
     throw ProgrammingError(std::string("the number of ") + of + " in the result is " +

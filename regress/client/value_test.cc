@@ -45,6 +45,10 @@ TEST_P(TypedValues, WrongShapeThrows) {
   EXPECT_THROW(admin.read("SELECT r, s FROM t").all<double>(), ProgrammingError);
   EXPECT_THROW(admin.read("SELECT r FROM t").one<double>(), ProgrammingError);
   EXPECT_THROW(admin.read("SELECT 1 UNION SELECT 2").one<int>(), ProgrammingError);
+  std::string message;
+  run_reported([&] { admin.read("SELECT 1, NULL AS price").one<int, std::string>(); },
+               [&](const std::exception& error) { message = error.what(); });
+  EXPECT_EQ(message, "in column 2 (\"price\"), the value is NULL, not a text");
 }
 
 TEST(Values, WhatDoesNotFitThrows) {

@@ -16,6 +16,8 @@
 #include <utility>
 #include <vector>
 
+#include "fence/error.h"
+
 namespace fence {
 inline namespace client {
 
@@ -119,6 +121,15 @@ struct Result {
   std::tuple<T...> one() const;
 
  private:
+  template <typename T>
+  T cell(const Values& row, size_t column) const {
+    try {
+      return row.at(column).as<T>();
+    } catch (const ProgrammingError& error) {
+      reject(column, error);
+    }
+  }
+  [[noreturn]] void reject(size_t column, const Error& why) const;
   static void require_count(const char* of, size_t found, size_t wanted);
 };
 
@@ -160,8 +171,8 @@ std::vector<std::tuple<T...>> Result::all() const {
   std::vector<std::tuple<T...>> tuples;
   tuples.reserve(rows.size());
   for (const Values& row : rows) {
-    auto column = row.begin();
-    tuples.push_back(std::tuple<T...>{(column++)->template as<T>()...});  // Braces fix the order.
+    size_t column = 0;
+    tuples.push_back(std::tuple<T...>{cell<T>(row, column++)...});  // Braces fix the order.
   }
   return tuples;
 }

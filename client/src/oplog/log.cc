@@ -131,7 +131,7 @@ std::optional<std::string> Log::get(const std::string& name) const {
   const std::string sql = "SELECT value FROM " + log->pool->qualified("fenced_values") +
                           " WHERE namespace = $1 AND key = $2 AND name = $3";
   const Value value =
-      log->read_as_owner(log->pool->on_primary({sql, {log->ns, log->key, name}})).value();
+      log->read_as_owner(log->pool->on_primary({sql, {log->ns, log->key, name}, true})).value();
   return value.is_null() ? std::nullopt : std::optional(value.text());
 }
 
