@@ -170,10 +170,12 @@ std::vector<std::tuple<T...>> Result::all() const {
   require_count("columns", columns.size(), sizeof...(T));
   std::vector<std::tuple<T...>> tuples;
   tuples.reserve(rows.size());
-  for (const Values& row : rows) {
-    size_t column = 0;
-    tuples.push_back(std::tuple<T...>{cell<T>(row, column++)...});  // Braces fix the order.
+  [&]<size_t... column>(std::index_sequence<column...>) {
+    for (const Values& row : rows) {
+      tuples.push_back(std::tuple<T...>{cell<T>(row, column)...});
+    }
   }
+  (std::index_sequence_for<T...>());
   return tuples;
 }
 
