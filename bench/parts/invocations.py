@@ -11,7 +11,6 @@ from typing import Any
 
 import callgrind
 import log_file
-from figure import Figure
 from load import cpu_ns
 from parts.sql_edition import APP, SqlStage
 from parts.trips import relayed, started, url_of
@@ -145,7 +144,7 @@ def time_calls(server: Server, scale: Scale, report: Report, edition: str) -> No
                     [server.build / "bench/runtime_calls", site.url, str(size), str(times)],
                     text=True).splitlines():
                 name, call, plain = line.split("\t")
-                rows.setdefault(name, []).extend([float(call), Figure([float(call) / float(plain)])])
+                rows.setdefault(name, []).extend([float(call), float(call) / float(plain)])
     report.table(f"The C++ library's calls on the {TITLES[edition]}",
                  ("call", "µs, 100 bytes", "vs plain SQL", "µs, 1 MiB", "vs plain SQL"),
                  [[name, *cells] for name, cells in rows.items()])

@@ -45,8 +45,9 @@ def python(url, jobs):
 
 
 def node(url, jobs):
-    return json.loads(succeed("node", "-e", NODE, json.dumps(conninfo_to_dict(url)),
-                              json.dumps(jobs),
+    """On a slow machine, the session would warn that its calls wait for each other."""
+    return json.loads(succeed("node", "--no-warnings", "-e", NODE,
+                              json.dumps(conninfo_to_dict(url)), json.dumps(jobs),
                               env={**os.environ, "NODE_PATH": node_path(or_only_pg=True)}))
 
 

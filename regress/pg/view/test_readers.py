@@ -70,6 +70,8 @@ def test_pg_read_all_data_reads_all_and_writes_nothing(scene):
     assert monitor.sees() == {1}
     monitor.give("SELECT fence.fence_grant_writer('{0}', 'other')")
     assert outcome(monitor.db, f"SELECT fence.fence_depose('n', '{scene.key}')") == "42501"
+    # The server is shared, and the doctor reports such a member in every database.
+    monitor.give("REVOKE pg_read_all_data FROM {0}")
 
 
 @ON_BOTH_EDITIONS
