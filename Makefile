@@ -248,7 +248,7 @@ $(BUILD)/fence.sql: $(SQL_SOURCES)
 	@mkdir -p $(@D)
 	scripts/expand-sql sql/portable/install.sql > $@
 
-demo-pg: pg-built  ## show a refused COMMIT on PostgreSQL; demo-workers shows a C++ runtime
+demo-pg: pg-built  ## show a refused COMMIT on PostgreSQL; see also demo-workers
 	@scripts/pg run $(DEMO_PYTHON) examples/demo/paused_transaction.py
 
 include client/client.mk
