@@ -21,6 +21,7 @@ struct Access {
     transaction->listeners_.push_back(std::move(listener));
   }
   static const auto& listeners(const Transaction& transaction) { return transaction.listeners_; }
+  static std::string take_text(Value& value) noexcept { return std::move(value.text_); }
   static Log log(std::shared_ptr<LogState> state) { return Log(std::move(state)); }
   static Receipt receipt(const LogState& log, int64_t idx) noexcept { return {log.number, idx}; }
   static bool is_of(const Receipt& receipt, const LogState& log) noexcept {

@@ -69,11 +69,15 @@ class Pool::OpenTransaction final : public OwnTransaction {
     if (watch) {
       begin.back().sql += identify_transaction;
     }
-    const std::vector<Result> begun = loan_.run(begin, Effect::none);
+    const size_t own = begin.size();
+    begin.insert(begin.end(), terms.with_begin.begin(), terms.with_begin.end());
+    first_results = loan_.run(begin, Effect::none,
+                              terms.with_begin.empty() ? terms.timeout : pool->options.timeout);
     if (watch) {
-      const Values& identity = begun.back().rows.at(0);
+      const Values& identity = first_results.at(own - 1).rows.at(0);
       loan_.watched = {identity.at(1).text(), identity.at(2).text()};
     }
+    first_results.erase(first_results.begin(), first_results.begin() + own);
     transacting.push_back(pool);
     arm();
   }
@@ -249,6 +253,11 @@ std::vector<Result> Pool::run_all(const std::vector<Statement>& statements, Effe
 // With a begin, it is still one round trip, and leaves no state in the session.
 std::vector<Result> Pool::run_once(const std::vector<Statement>& statements, Effect effect,
                                    const Terms& terms, const char* begin) {
+  // A call with a timeout of its own keeps a lease or waits for a lock, so it stands in no line.
+  std::optional<Turnstile::Passage> passage;
+  if (engine == Engine::postgresql && !terms.timeout) {
+    passage.emplace(&turnstile_);
+  }
   Loan loan(this, terms);
   if (begin != nullptr) {
     std::vector<Statement> block = {{begin, {}}};

@@ -7,6 +7,7 @@
 #include <mutex>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -17,6 +18,7 @@
 #include "client/src/open_logs.h"
 #include "client/src/oplog/shared_commits.h"
 #include "client/src/process.h"
+#include "client/src/turnstile.h"
 
 namespace fence {
 inline namespace client {
@@ -39,6 +41,8 @@ struct Terms {
   bool renews = false;
   // Called by any thread when the breaker has closed the connection.
   std::function<void()> on_broken_off = nullptr;
+  // In transact(), these follow the assertion in the round trip of BEGIN.
+  std::span<const Statement> with_begin = {};
 };
 
 // What every Transaction of a Pool is.
@@ -47,6 +51,8 @@ class OwnTransaction : public Transaction {
   // As query(), for several statements in one round trip. None of them may end the transaction.
   virtual std::vector<Result> run(const std::vector<Statement>& statements) = 0;
 
+  // These are the results of Terms::with_begin.
+  std::vector<Result> first_results;
   // They are sent in the round trip of the COMMIT.
   std::vector<Statement> before_commit;
 };
@@ -131,6 +137,7 @@ class Pool : public ProcessLocal {
   std::atomic<bool> is_open_ = false;
   std::atomic<int> renewing_ = 0;               // renewals under way on SQLite
   std::atomic<bool> states_isolation_ = false;  // the default level has been refused
+  Turnstile turnstile_;
   std::mutex mutex_;
   std::set<ServerTransaction> stranded_;
   std::string host_;

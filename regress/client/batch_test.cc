@@ -175,6 +175,19 @@ TEST_P(LostBatches, BatchIsOneRoundTripAndOneInATransactionIsNone) {
   EXPECT_EQ(ask("SELECT n FROM item"), "4");
 }
 
+TEST_P(LostBatches, BatchWithoutAnEntryIsTwoRoundTripsAndItsLateCopyUndoesNothing) {
+  const Log log = open(1, 1s);
+  log.put("status", "first");
+  const int before = proxy.order("trips");
+  log.commit(Batch().put("status", "second").execute(count_up));
+  EXPECT_EQ(proxy.order("trips"), before + 2);
+  proxy.order("hold fenced_remove");
+  EXPECT_THROW(log.remove("status"), ConnectionError);
+  log.put("status", "third");
+  proxy.order("free");
+  EXPECT_EQ(ask("SELECT n FROM item") + log.get("status").value(), "1third");
+}
+
 TEST_P(LostBatches, ProcedureCannotCommitHalfOfOne) {
   ask("CREATE PROCEDURE commits() LANGUAGE plpgsql AS 'BEGIN COMMIT; END'");
   EXPECT_NE(OUTCOME(open(1).commit(step("a").execute("CALL commits()"))), "ok");

@@ -82,6 +82,24 @@ TEST_P(Handover, OnlyAnAdmissionThatHangsMovesItsShard) {
 }
 
 // marks: long
+TEST_P(Handover, CommandMovesTheShardOfAnAgentThatHangs) {
+  Executor hanging(other(), {.space = "s", .address = "there"});
+  hanging.start();
+  const Admission hung[] = {hanging.admit("j-2"), hanging.admit("job-1")};
+  const Log stale = hung[0].open("n");
+  options.rebalance = false;
+  Executor successor(admin, options);
+  successor.start();
+  const std::string command = "\"$FENCE_COMMAND\" depose n j-2 --url '" + url + "' >/dev/null";
+  ASSERT_EQ(std::system(command.c_str()), 0);
+  AWAIT(successor.shards().size() == 1);
+  successor.admit("j-2").open("n").append("successor's");
+  EXPECT_THROW(stale.append("late"), Refused);
+  EXPECT_EQ(stored("j-2"), Texts{"successor's"});
+  hung[1].open("n").append("of the other shard");
+}
+
+// marks: long
 TEST_P(Handover, ProgressKeepsAShard) {
   options.max_stall = 5s;
   Executor executor(watched(), options);
@@ -93,6 +111,8 @@ TEST_P(Handover, ProgressKeepsAShard) {
     calls.progress();
     log.append("entry");
   }
+  const Duration pause = Duration(7s) / log.last_idx().value();
+  log.restore(nullptr, [&](const Entry&) { calls.progress(), let_pass(pause); });
   EXPECT_EQ(sent.count("shard_depose"), 0);
 }
 

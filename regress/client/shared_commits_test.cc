@@ -79,6 +79,30 @@ TEST_P(Groups, BadRowHarmsNoOther) {
        "database");
 }
 
+// marks: long
+TEST_P(Groups, TwoHundredAgentsStoreEachInvocationOnce) {
+  std::vector<std::future<std::string>> threads;
+  for (int agent = 0; agent < 200; ++agent) {
+    threads.push_back(meanwhile([&, agent] {
+      const Log log = Log::open(database, "n", key(agent), 1);
+      for (int invocation = 0; invocation < 20; ++invocation) {
+        log.append("start");
+        log.commit(
+            Batch("done")
+                .put("status", "idle")
+                .execute(
+                    "INSERT INTO item VALUES ($1, 1) ON CONFLICT (id) DO UPDATE SET n = item.n + 1",
+                    {key(agent)}));
+      }
+    }));
+  }
+  for (auto& thread : threads) {
+    ASSERT_EQ(thread.get(), "ok");
+  }
+  EXPECT_EQ(ask("SELECT count(*) FROM item WHERE n = 20"), "200");
+  EXPECT_EQ(ask("SELECT count(*) FROM @oplog_entries"), "8000");
+}
+
 struct GroupsOnAServer : Groups {};
 ON(GroupsOnAServer, Engine::postgresql);
 
@@ -98,6 +122,19 @@ TEST_P(GroupsOnAServer, LockedRowStopsNoOther) {
   };
   rush(lock_the_row, "ok");
   EXPECT_EQ(database.read("SHOW lock_timeout").value().text(), "0");
+}
+
+TEST_P(GroupsOnAServer, CallsThatWaitForALockStopNoOther) {
+  std::vector<std::future<std::string>> threads;
+  admin.transact([&](Transaction& holder) {
+    holder.query("SELECT pg_advisory_xact_lock(1)");
+    for (int caller = 0; caller < 20; ++caller) {
+      threads.push_back(meanwhile([&] { database.query("SELECT pg_advisory_xact_lock(1)"); }));
+    }
+    AWAIT(ask("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'advisory'"
+              " AND datname = current_database()",
+              &database) == "20");
+  });
 }
 
 TEST_P(GroupsOnAServer, SettingReachesNoOther) {

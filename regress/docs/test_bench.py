@@ -199,6 +199,15 @@ def test_a_run_of_cycles_and_idle_counts_statements(tmp_path):
     assert figures["cycles.python.hot"] >= 40 and "idle.sql.member.wal_bytes" in figures
 
 
+def test_a_run_of_invocations_has_a_figure_for_each_target(tmp_path):
+    succeed("make", "-s", *(f"{make_variable('BENCH')[0]}/{one}" for one in ("invocations", "runtime_calls")))
+    done = subprocess.run([BENCH / "run.py", "--scale", "smoke", "--out", tmp_path, "invocations"],
+                          capture_output=True, text=True, check=False, timeout=600)
+    assert done.returncode == 0, done.stderr
+    figures = json.loads((tmp_path / "latest.json").read_text())
+    assert {key for _, key, _ in TARGETS if key.startswith(("invocations.", "handover."))} <= set(figures)
+
+
 @pytest.mark.parametrize("client", cycle_programs.CLIENTS)
 def test_the_database_confirms_each_step_of_the_callers(server, client):
     if client == "cpp":

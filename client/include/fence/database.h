@@ -82,8 +82,9 @@ auto transact(const Handle& handle, Function& work, const Before&... before) {
 }
 }  // namespace detail
 
-// Copies share the writer and the connections. There is a connection for each thread that needs one
-// at the same time, made anew after a failure. Transaction pooling is safe.
+// Copies share the writer and the connections. Threads that call at the same time get a
+// connection each, made anew after a failure; on PostgreSQL, short calls share about 16 of them.
+// Transaction pooling is safe.
 // On PostgreSQL, a connection is closed after 5 s without use, unless it is the only idle one.
 class Database {
  public:

@@ -58,8 +58,8 @@ class Admission {
   // and destroy the admission. A std::stop_callback runs in the thread of on_lost.
   std::stop_token stop_token() const;
   // Tells ExecutorOptions::max_stall that the work goes on. It sends nothing. These count as
-  // progress too: the admission itself, open(), the start and the commit of a transact(), and each
-  // commit of a log from open().
+  // progress too: the admission itself, open(), the start and the commit of a transact(), each
+  // commit of a log from open(), and each entry of its restore().
   void progress() const;
 
   // The key's log in a namespace, at the shard's epoch: as Log::open. It is claimed once and kept

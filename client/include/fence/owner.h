@@ -85,7 +85,7 @@ class Owner {
 
   // Tells max_stall that the work goes on. It sends nothing, and does not undo a stall. These count
   // as progress too: the acquire, the start and the commit of transact(), a commit of the log's
-  // entries, and any time in wait_for_loss().
+  // entries, each entry of its restore(), and any time in wait_for_loss().
   void progress() const;
 
   // Why the key is no longer owned, or none while it is owned. It sends nothing. The error is the

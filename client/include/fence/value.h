@@ -89,6 +89,7 @@ class Value {
   T as() const;
 
  private:
+  friend struct Access;
   using Time = std::chrono::sys_time<std::chrono::microseconds>;
 
   static Value of_real(double number);

@@ -1,5 +1,7 @@
 #include "client/src/oplog/entries.h"
 
+#include "client/src/access.h"
+
 namespace fence {
 inline namespace client {
 
@@ -122,14 +124,14 @@ void replay_pages(const std::function<std::vector<Entry>(int64_t)>& page, int64_
   }
 }
 
-std::vector<Entry> decode_entries(const Result& result) {
+std::vector<Entry> decode_entries(Result result) {
   std::vector<Entry> entries;
   entries.reserve(result.rows.size());
-  for (const Values& row : result.rows) {
+  for (Values& row : result.rows) {
     const Value& epoch = row.at(1);
     entries.push_back({row.at(0).integer(),
                        epoch.is_null() ? std::nullopt : std::optional(epoch.integer()),
-                       row.at(2).text()});
+                       Access::take_text(row.at(2))});
   }
   return entries;
 }

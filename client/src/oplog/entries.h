@@ -29,7 +29,7 @@ Statement read_page(const Pool& pool, const std::string& ns, const std::string& 
                     int64_t from_idx, int64_t to_idx);
 
 // From the rows of either.
-std::vector<Entry> decode_entries(const Result& result);
+std::vector<Entry> decode_entries(Result result);
 
 // Throws DatabaseError if a trim is why these entries, which were read from from_idx, do not begin
 // there. A from_idx of 0 asks for whatever remains. `read` runs the question in autocommit.

@@ -107,11 +107,13 @@ void Log::restore(const std::function<void(const std::string&)>& load, const Vis
     }
   };
   if (snapshot) {
+    log.state_->note_progress();
     load(*snapshot);
   }
   const auto visit_next = [&](const Entry& entry) {
     require_no_gap(entry.idx - 1 <= last);
     last = entry.idx;
+    log.state_->note_progress();
     visit(entry);
   };
   if (!snapshot || last < end) {
@@ -130,9 +132,8 @@ std::optional<std::string> Log::get(const std::string& name) const {
   const auto log = usable(state_);
   const std::string sql = "SELECT value FROM " + log->pool->qualified("fenced_values") +
                           " WHERE namespace = $1 AND key = $2 AND name = $3";
-  const Value value =
-      log->read_as_owner(log->pool->on_primary({sql, {log->ns, log->key, name}, true})).value();
-  return value.is_null() ? std::nullopt : std::optional(value.text());
+  Result found = log->read_as_owner(log->pool->on_primary({sql, {log->ns, log->key, name}, true}));
+  return found.rows.empty() ? std::nullopt : std::optional(Access::take_text(found.rows[0].at(0)));
 }
 
 bool Log::remove(const std::string& name) const {

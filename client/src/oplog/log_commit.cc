@@ -55,6 +55,11 @@ LogState::Committed LogState::commit(Batch batch) {
   last_answer_ = 0;
   if (changes_.empty() || can_guard_changes()) {
     flush();
+  } else if (buffer_.empty()) {
+    const Work take_answers = [this](Transaction& transaction) {
+      take_first_answer(static_cast<OwnTransaction&>(transaction).first_results);
+    };
+    run_transaction(take_answers, changes_);
   } else {
     run_transaction([this](Transaction& /*transaction*/) { joins_transaction_ = true; });
   }

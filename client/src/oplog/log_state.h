@@ -129,7 +129,7 @@ class LogState : public ProcessLocal {
   // log_transaction.cc
   void evict_once();
   void borrow(const Terms& terms, const std::function<void(const Terms&)>& use);
-  void run_transaction(const Work& work);
+  void run_transaction(const Work& work, std::span<const Statement> with_begin = {});
   void send_in(OwnTransaction* transaction);
   void recover(const Error& error);
 

@@ -30,7 +30,7 @@ void LogState::borrow(const Terms& terms, const std::function<void(const Terms&)
   channel_ ? channel_->lend(terms, waiting, use) : use(terms);
 }
 
-void LogState::run_transaction(const Work& work) {
+void LogState::run_transaction(const Work& work, std::span<const Statement> with_begin) {
   transacting_ = has_whole_batches_ = true;
   const std::shared_ptr<void> done(nullptr, [this](void* /*none*/) {
     transaction_ = nullptr;
@@ -41,6 +41,7 @@ void LogState::run_transaction(const Work& work) {
   Terms terms =
       channel_ ? Terms{channel_->timeout, [this] { return latch().has_value(); }} : Terms{};
   terms.breaker = breaks_at_latch_ ? &breaker_ : nullptr;
+  terms.with_begin = with_begin;
   const Work owned_work = [&](Transaction& transaction) {
     transaction_ = &transaction;
     note_progress();
