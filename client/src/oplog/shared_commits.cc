@@ -71,30 +71,40 @@ void SharedCommits::serve_group(std::unique_lock<std::mutex>& lock) {
   under_way_ += group.size();
   wake_next();
   lock.unlock();
-  const std::exception_ptr failure = send(group);
+  send(group);
   lock.lock();
   under_way_ -= group.size();
   ++returns_;
   for (Caller* member : group) {
-    member->failure = failure;
     member->is_served = true;
     member->woken.notify_one();
   }
   wake_next();
 }
 
-// Without such an error, a member that has no results sends its statements again, alone.
-std::exception_ptr SharedCommits::send(const std::vector<Caller*>& group) const noexcept {
+// A member that gets neither results nor a failure sends its statements again, alone.
+void SharedCommits::send(const std::vector<Caller*>& group) const noexcept {
+  const auto fail_each = [&](const auto& raise) {
+    for (Caller* member : group) {
+      try {
+        raise();
+      } catch (...) {
+        member->failure = std::current_exception();
+      }
+    }
+  };
   try {
     commit_together(std::vector<Member*>(group.begin(), group.end()));
-    return nullptr;
   } catch (const Error& error) {
     const bool is_of_all = group.size() == 1 || error.kind() == ErrorKind::unknown ||
                            error.kind() == ErrorKind::connection ||
                            (error.kind() == ErrorKind::busy && pool_->engine == Engine::sqlite);
-    return is_of_all ? std::current_exception() : nullptr;
+    if (is_of_all) {
+      // Each thread gets an exception of its own, which its handlers may keep or change.
+      fail_each([&] { Error(error.kind(), error.what(), error.detail()).raise(); });
+    }
   } catch (...) {
-    return std::current_exception();
+    fail_each([] { throw; });
   }
 }
 

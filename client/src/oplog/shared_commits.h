@@ -39,8 +39,8 @@ class SharedCommits {
   // These need the mutex, and let go of it meanwhile.
   void wait_for_room(Caller* first, std::unique_lock<std::mutex>& lock);
   void serve_group(std::unique_lock<std::mutex>& lock);
-  // Returns the error that every member must get, if there is one.
-  std::exception_ptr send(const std::vector<Caller*>& group) const noexcept;
+  // Sets each member's results, or the failure that all of them must get.
+  void send(const std::vector<Caller*>& group) const noexcept;
 
   Pool* const pool_;
   std::mutex mutex_;
