@@ -9,7 +9,7 @@ bench:  ## compare Fence with plain SQL; PARTS="append batch" selects parts
 bench-quick:  ## measure only the performance targets
 bench bench-quick:
 	@scripts/deps bench
-	@$(MAKE) --no-print-directory -s -j$(JOBS) sqlite pg sql-edition $(CLIENT)/fence clients node-modules node-pg $(addprefix $(BENCH)/,load held_lock trips cycles invocations runtime_calls sqlite sqlite_protected)
+	@$(MAKE) --no-print-directory -s -j$(JOBS) sqlite pg sql-edition $(CLIENT)/fence clients node-modules node-pg $(addprefix $(BENCH)/,load held_lock trips cycles invocations runtime_calls sqlite sqlite_peer sqlite_protected)
 	@$(PYTHON) bench/run.py --scale $(SCALE) $(PARTS)
 
 $(BENCH)/load: bench/load.cc bench/load_client.h Makefile

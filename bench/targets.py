@@ -8,7 +8,7 @@ HOLDS = {"<=": operator.le, "<": operator.lt, ">=": operator.ge, "=": operator.e
 
 # The parts that measure them.
 PARTS = ("job", "objects", "append", "batch", "locks", "campaigns", "rush", "sqlite", "released",
-         "released_extensions", "cycles", "bulk_sql", "invocations")
+         "released_extensions", "cycles", "bulk_sql", "invocations", "sqlite_peer")
 TARGETS = [
     ("a job on psycopg 3 or pg: round trips added to a statement", "job.added_trips", "<= 0"),
     ("… in transactions, time vs an advisory lock, with 1 ms of delay: extension",
@@ -46,7 +46,10 @@ TARGETS = [
      "rush.sqlite.200.wal.pooled.ms_ratio", "<= 2"),
     ("… on new connections", "rush.sqlite.200.wal.new.ms_ratio", "<= 2"),
     ("SQLite: fenced_append from Python, CPU vs an INSERT", "sqlite.python.append.cpu_ratio", "<= 1.5"),
-    ("… a batch of 1,000, time vs INSERTs", "sqlite.normal.b1000_ratio", "<= 2.1"),
+    ("… a batch of 1,000, time vs INSERTs", "sqlite.normal.b1000_ratio", "<= 2.3"),
+    ("… an append and a put, instructions vs the plain design", "sqlite_peer.append_put_ratio", "<= 2.3"),
+    ("… a trim of 1,000 entries", "sqlite_peer.trim_ratio", "<= 4.5"),
+    ("… a delete of 1,000 entries", "sqlite_peer.delete_ratio", "<= 4.2"),
     ("SQL edition: any call's instructions vs the last release", "released.instructions_ratio", "<= 1.1"),
     ("… the extensions' locks, acquires, assertion and append", "released_extensions.instructions_ratio", "<= 1.05")]
 

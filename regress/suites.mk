@@ -11,7 +11,7 @@ $(BUILD)/regress/core: $(call objects_in,$(BUILD)/obj/test,core) $(CORE_OBJ)
 # static_test.cc asks its compiler whether the library needs a sanitizer's run time.
 STATIC_TEST := regress/sqlite/base/static_test.o
 $(BUILD)/regress/sqlite: $(filter-out %/$(STATIC_TEST),$(call objects_in,$(TEST_OBJ),sqlite)) \
-  $(BUILD)/obj/test/$(STATIC_TEST) $(CORE_OBJ)
+  $(BUILD)/obj/test/$(STATIC_TEST) $(CORE_OBJ) $(BUILD)/obj/library/sqlite_ext/oplog/batch_parsers.o
 $(BUILD)/regress/core $(BUILD)/regress/sqlite:
 	@mkdir -p $(@D)
 	$(CXX) -o $@ $^ -lsqlite3 -lgtest_main -lgtest -lpthread $(LDFLAGS) $(EXTRA_LDFLAGS)

@@ -12,6 +12,9 @@
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/engine/virtual_table.h"
 #include "sqlite_ext/protect/protected_tables.h"
+#include "sqlite_ext/txn/application_writes.h"
+#include "sqlite_ext/txn/loan.h"
+#include "sqlite_ext/txn/transaction.h"
 
 namespace fence {
 
@@ -148,21 +151,28 @@ constexpr struct {
     {"fence_finish", 5, 6, direct, fence_finish},
 };
 
+struct LaterParts {
+  Transaction of_txn;
+  ApplicationWrites of_writes;
+  Loan of_loan;
+  ProtectedTables of_protect;
+};
+
+struct WholeConnection : LaterParts, Connection {
+  WholeConnection() : Connection(of_txn, of_writes, of_loan, of_protect) {}
+};
+
 }  // namespace
 
-int register_functions(Connection* connection) noexcept {
-  for (const auto& one : functions) {
-    for (int arity = one.least_arguments; arity <= one.most_arguments; ++arity) {
-      ++connection->references;
-      const int rc =
-          sqlite3_create_function_v2(connection->db, one.name, arity, one.flags, connection,
-                                     one.function, nullptr, nullptr, release_connection);
-      if (rc != SQLITE_OK) {
-        return rc;
-      }
-    }
-  }
-  return SQLITE_OK;
+Connection* make_connection() {
+  void* memory = sqlite3_malloc(sizeof(WholeConnection));
+  return memory == nullptr ? nullptr : new (memory) WholeConnection;
+}
+
+void free_connection(Connection* connection) {
+  auto* whole = static_cast<WholeConnection*>(connection);
+  whole->~WholeConnection();
+  sqlite3_free(whole);
 }
 
 namespace {
@@ -220,27 +230,36 @@ void use_full_fsync(sqlite3* db) noexcept {
   sqlite3_exec(db, "PRAGMA fullfsync = ON", nullptr, nullptr, nullptr);
 }
 
+int register_functions(Connection* connection) noexcept {
+  for (const auto& one : functions) {
+    for (int arity = one.least_arguments; arity <= one.most_arguments; ++arity) {
+      ++connection->references;
+      const int rc =
+          sqlite3_create_function_v2(connection->db, one.name, arity, one.flags, connection,
+                                     one.function, nullptr, nullptr, release_connection);
+      if (rc != SQLITE_OK) {
+        return rc;
+      }
+    }
+  }
+  return SQLITE_OK;
+}
+
+// It stops at the first failure. What was registered before that goes with the connection.
 int register_all(Connection* connection) noexcept {
-  // The first object that fails to register ends it; those before it go with the
-  // connection.
-  int rc = register_statement_owner(connection);
-  const auto next = [&](int (*register_one)(Connection*) noexcept) {
-    rc = rc == SQLITE_OK ? register_one(connection) : rc;
-  };
-  next(register_transaction_table);
-  next(register_marker_table);
-  next(register_append_table);
-  next(register_read_table);
-  next(register_keys_table);
-  next(register_verify_table);
-  next(register_evidence_tables);
-  next(register_doctor_table);
-  next(register_pending_table);
-  next(register_guard);
-  next(register_row_check);
-  next(register_clock);
-  next(register_functions);
-  return rc;
+  constexpr int (*steps[])(Connection*) = {register_statement_owner, register_transaction_table,
+                                           register_marker_table,    register_append_table,
+                                           register_read_table,      register_keys_table,
+                                           register_verify_table,    register_evidence_tables,
+                                           register_doctor_table,    register_pending_table,
+                                           register_guard,           register_row_check,
+                                           register_clock,           register_functions};
+  for (const auto register_one : steps) {
+    if (const int rc = register_one(connection); rc != SQLITE_OK) {
+      return rc;
+    }
+  }
+  return SQLITE_OK;
 }
 
 int fail(char** message, const char* text) noexcept {
@@ -264,13 +283,11 @@ int load_joined(sqlite3* db, char** message) noexcept {
     case Loaded::no:
       break;
   }
-  void* memory = sqlite3_malloc(sizeof(Connection));
-  if (memory == nullptr) {
+  Connection* connection = make_connection();
+  if (connection == nullptr) {
     return SQLITE_NOMEM;
   }
-  auto* connection = new (memory) Connection();
   connection->db = db;
-  connection->references = 1;
   rejoin_host();
   const int rc = register_all(connection);
   const bool read_again = rc == SQLITE_OK && read_schema_again(db);

@@ -15,11 +15,6 @@ pytestmark = pytest.mark.lint
 # A folder may include itself and those before it. The last is the root of the tree.
 ORDER = ["hash", "base", "json", "call", "lock", "table", "engine", "state", "txn", "shard",
          "oplog", "delegation", "lease", "protect", "admin", "diagnose", "view", "."]
-# Connection holds a Transaction, the ApplicationWrites, the Loan and the ProtectedTables by value.
-EXCEPTIONS = {("sqlite_ext/engine/connection.h", "sqlite_ext/txn/application_writes.h"),
-              ("sqlite_ext/engine/connection.h", "sqlite_ext/txn/loan.h"),
-              ("sqlite_ext/engine/connection.h", "sqlite_ext/txn/transaction.h"),
-              ("sqlite_ext/engine/connection.h", "sqlite_ext/protect/protected_tables.h")}
 TREES = ("core", "pg_ext", "sqlite_ext")
 SOURCES = [path for path in sources.files(".cc", ".h") if path.split("/")[0] in TREES]
 
@@ -46,7 +41,7 @@ def test_includes_point_one_way():
     backwards = {(path, header) for path in SOURCES
                  for header in include.findall((TOP / path).read_text())
                  if not may_include(path, header)}
-    assert backwards == EXCEPTIONS
+    assert backwards == set()
 
 
 @pytest.mark.quick

@@ -1,34 +1,29 @@
-// What fence_install makes in a file, as SQL.
+// What the calls that create or mend Fence's schema share.
 #ifndef FENCE_SQLITE_EXT_INSTALL_H
 #define FENCE_SQLITE_EXT_INSTALL_H
 
-#include "sqlite_ext/base/sqlite.h"
+#include "sqlite_ext/engine/call.h"
 
 namespace fence {
 
-struct Connection;
-struct WriteProgress;
-class Failure;
+// Fails with ZF012 inside a statement that writes in autocommit mode, where nothing could undo a
+// half-made schema.
+void check_may_change_schema(Call& call);
 
-// Runs SQL as Fence's own.
-bool run_script(Connection* connection, const char* script, Failure* failure) noexcept;
+// Creates the marker table again, behind the triggers.
+void make_marker(Call& call);
 
-// ZF012 inside a statement that writes in autocommit, where nothing could undo a half-made schema.
-bool check_may_change_schema(Connection* connection, Failure* failure) noexcept;
+// Does what fence_install does, but only in a schema-only copy. It needs main's write lock.
+void complete_copy(Call& call);
 
-// The marker, made anew behind the triggers.
-bool make_marker(Connection* connection, Failure* failure) noexcept;
-
-// What fence_install does, but only in a schema-only copy. Under main's write lock.
-bool complete_copy(Connection* connection, WriteProgress* progress, Failure* failure) noexcept;
-
-// What fence_repair does under main's write lock. Adds the objects that it made to *count.
-bool repair_locked(Connection* connection, int* count, WriteProgress* progress,
-                   Failure* failure) noexcept;
+// Creates again those of Fence's triggers, indexes and views that differ, and the marker. It needs
+// main's write lock, and returns their number. It fails with ZF012 if Fence is not installed or a
+// name is taken, and with ZF020 if tables are missing.
+int repair_schema(Call& call);
 
 // Protects the tables again that a migration tool has rebuilt without Fence. It does not wait for a
 // lock, and leaves all other damage for fence_doctor to report.
-void repair_at_load(Connection* connection) noexcept;
+void repair_at_load(Connection* connection);
 
 }  // namespace fence
 

@@ -1,12 +1,10 @@
-// fence_namespace_set: how the writes to a namespace are fenced.
-#include "core/base/argument.h"
+// fence_namespace_set says how the writes to a namespace are fenced.
 #include "core/state/mode.h"
-#include "sqlite_ext/engine/arguments.h"
-#include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/shard/shard_binding.h"
 #include "sqlite_ext/state/control_store.h"
 #include "sqlite_ext/state/namespace_store.h"
 #include "sqlite_ext/state/protection_store.h"
+#include "sqlite_ext/txn/function.h"
 #include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
@@ -15,110 +13,70 @@ namespace {
 
 struct NamespaceCall {
   std::string_view ns;
-  NamespaceRule rule;      // all but its floor
-  std::string_view space;  // empty: none
-  bool keeps_space = false;
+  NamespaceRule rule;  // Only its mode and identical_repeat count.
+  // Without this, the namespace stays where it is. An empty name takes it out of its space.
+  std::optional<std::string_view> space;
 };
 
-bool refuse(Failure* failure, const Reason& reason) noexcept {
-  failure->refuse(reason);
-  return false;
+// In the argument, it is NULL that leaves the space, and the empty text that keeps it.
+std::optional<std::string_view> read_space_argument(SqlCall& call, int argument) {
+  if (!call.is_given(argument) ||
+      (call.type(argument) == SQLITE_TEXT && call.text(argument).empty())) {
+    return std::nullopt;
+  }
+  return call.is_null(argument) ? "" : call.name(argument, reasons::bad_space);
 }
 
-// (namespace, mode[, identical_repeat[, shard_space]])
-bool read_call(int count, sqlite3_value** values, NamespaceCall* call, Failure* failure) noexcept {
-  std::string_view mode;
-  if (!read_name(values[0], reasons::bad_namespace, &call->ns, failure)) {
-    return false;
-  }
-  if (sqlite3_value_type(values[1]) != SQLITE_TEXT ||
-      !read_bytes(values[1], reasons::bad_mode, &mode, failure) ||
-      !parse_mode(mode, &call->rule.mode)) {
-    return refuse(failure, reasons::bad_mode);
-  }
-  if (count > 2) {
-    int64_t number = 0;
-    if (!read_number(values[2], reasons::bad_identical_repeat, &number, failure) || number > 1) {
-      return refuse(failure, reasons::bad_identical_repeat);
-    }
-    call->rule.identical_repeat = number == 1;
-  }
-  call->keeps_space = count < 4 || (sqlite3_value_type(values[3]) == SQLITE_TEXT &&
-                                    sqlite3_value_bytes(values[3]) == 0);
-  if (!call->keeps_space && sqlite3_value_type(values[3]) != SQLITE_NULL) {
-    if (!read_name(values[3], reasons::bad_space, &call->space, failure)) {
-      return false;
-    }
-    call->rule.in_space = true;
-  }
-  return true;
-}
-
-// A table whose rows are of shards would lose them.
-bool check_unused(Connection* connection, const NamespaceState& state, std::string_view ns,
-                  Failure* failure) noexcept {
+// A protected table whose rows belong to shards would lose them with the space.
+void check_space_unused(Call& call, const NamespaceState& state, std::string_view ns) {
   Control control;
   control.seal_key = state.seal_key;
-  Arena arena;
-  ProtectionRow* rows = nullptr;
-  if (!read_protections(connection, control, &arena, &rows, failure)) {
-    return false;
-  }
-  for (const ProtectionRow* row = rows; row != nullptr; row = row->next) {
+  const ProtectionRow* row = read_protections(call, control, call.memory());
+  for (; row != nullptr; row = row->next) {
     const Authority authority = row->stored.authority;
-    if (row->stored.ns == ns && (authority == Authority::shard || authority == Authority::any)) {
-      return refuse(failure, reasons::space_in_use);
-    }
+    const bool needs_shards = authority == Authority::shard || authority == Authority::any;
+    call.require(row->stored.ns != ns || !needs_shards, reasons::space_in_use);
   }
-  return true;
 }
 
-bool bind(Connection* connection, const NamespaceCall& call, NamespaceState* state,
-          Failure* failure) noexcept {
-  const std::string_view space = call.keeps_space ? state->space.name() : call.space;
-  if (!space.empty() && call.rule.mode == Mode::unfenced) {
-    return refuse(failure, reasons::unfenced_in_space);
+void bind_space(Call& call, const NamespaceCall& wanted, NamespaceState& state) {
+  const std::string_view space = wanted.space.value_or(state.space.name());
+  call.require(space.empty() || wanted.rule.mode != Mode::unfenced, reasons::unfenced_in_space);
+  if (space == state.space.name()) {
+    return;
   }
-  if (space == state->space.name()) {
-    return true;
+  if (state.space.bound()) {
+    check_space_unused(call, state, wanted.ns);
   }
-  if ((state->space.bound() && !check_unused(connection, *state, call.ns, failure)) ||
-      (call.rule.in_space &&
-       !mint_past_records(connection, *state, call.ns, call.space, failure))) {
-    return false;
+  if (!space.empty()) {
+    mint_past_records(call, state, wanted.ns, space);
   }
-  state->space.bind(call.space);
-  return true;
+  state.space.bind(space);
 }
 
-bool set_namespace(Connection* connection, const NamespaceCall& call, Failure* failure) noexcept {
-  const auto write = [&](WriteProgress*, Failure* refused) {
-    NamespaceState state;
-    if (!read_namespace(connection, call.ns, &state, refused) ||
-        !check_generation(connection, state.generation, refused) ||
-        !bind(connection, call, &state, refused)) {
-      return false;
-    }
-    state.rule.mode = call.rule.mode;
-    state.rule.identical_repeat = call.rule.identical_repeat;
-    state.rule.in_space = state.space.bound();
-    return store_namespace(connection, call.ns, &state, refused);
-  };
-  return run_alone(connection, write, failure);
+void set_namespace(Call& call, const NamespaceCall& wanted) {
+  NamespaceState state = read_namespace(call, wanted.ns);
+  check_generation(call, state.generation);
+  bind_space(call, wanted, state);
+  state.rule.mode = wanted.rule.mode;
+  state.rule.identical_repeat = wanted.rule.identical_repeat;
+  state.rule.in_space = state.space.bound();
+  store_namespace(call, wanted.ns, state);
 }
 
 }  // namespace
 
-void fence_namespace_set(sqlite3_context* context, int count, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  NamespaceCall call;
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  if (!scope.entered() || !read_call(count, values, &call, &failure) ||
-      !set_namespace(connection, call, &failure)) {
-    failure.name_key(call.ns, {});
-    failure.raise(context);
+// (namespace, mode[, identical_repeat[, shard_space]])
+FENCE_FUNCTION(fence_namespace_set) {
+  NamespaceCall wanted;
+  wanted.ns = call.ns();
+  call.require(parse_mode(call.text(1), &wanted.rule.mode), reasons::bad_mode);
+  if (call.is_given(2)) {
+    wanted.rule.identical_repeat = call.bounded(2, 0, 1, reasons::bad_identical_repeat) == 1;
   }
+  wanted.space = read_space_argument(call, 3);
+  run_alone(call, [&] { set_namespace(call, wanted); });
+  call.rename_refusal({wanted.ns, {}});  // A refusal of the space has named that instead.
 }
 
 }  // namespace fence

@@ -1,14 +1,16 @@
-// fence_repair(): what differs from what fence_install makes is made anew: triggers,
-// indexes, views, the marker. A table holds what cannot be made up. It also restores what
-// fence_protect made, because a migration that rebuilds a table drops that.
-#include "core/base/text_sink.h"
+// fence_repair creates again the triggers, indexes, views and marker that differ from what
+// fence_install makes. It leaves tables alone, because what they hold cannot be made up. It also
+// restores what fence_protect made, because a migration that rebuilds a table drops that.
+#include <algorithm>
+
+#include "core/base/layer.h"
 #include "sqlite_ext/admin/install.h"
-#include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/engine/file_format.h"
-#include "sqlite_ext/engine/functions.h"
-#include "sqlite_ext/engine/own_rows.h"
+#include "sqlite_ext/engine/query.h"
 #include "sqlite_ext/protect/protect_calls.h"
+#include "sqlite_ext/protect/protected_tables.h"
 #include "sqlite_ext/state/schema_check.h"
+#include "sqlite_ext/txn/function.h"
 #include "sqlite_ext/txn/side_connection.h"
 #include "sqlite_ext/txn/write_scope.h"
 
@@ -21,216 +23,177 @@ const Reason not_repaired = {Code::configuration,
                              "an internal table has been altered",
                              "run SELECT * FROM fence_doctor and apply its repairs first"};
 
-bool is_marker(const OwnObject& object) noexcept { return object.name() == "fence"; }
-
-// A table of the application has the marker's name.
-bool is_impostor(const Difference& difference) noexcept {
+// Whether a table of the application has the marker's name.
+bool is_impostor(const Difference& difference) {
   return difference.how == Differs::changed && difference.name == "fence" &&
          !is_virtual_table(difference);
 }
 
-bool is_repairable(const OwnObject& object) noexcept {
+bool is_changed_marker(const OwnObject& object) { return object.name() == "fence" && !object.same; }
+
+bool is_repairable(const OwnObject& object) {
   return !object.same && !object.sql().empty() && object.type() != "table";
 }
 
-// Its text is made without memory, which may have run out where that would leave the
-// transaction open (OpenReader).
-using Text = char[8192];
-
-bool run_made(Connection* connection, const char* sql, Failure* failure) noexcept {
-  const bool done = run_script(connection, sql, failure);
-  if (!done && (failure->rc() & 0xff) == SQLITE_ERROR) {
-    *failure = Failure();
-    failure->refuse(not_repaired);
-  }
-  return done;
-}
-
-bool drop(Connection* connection, const OwnObject& object, Failure* failure) noexcept {
-  Text sql;
+// The statement is joined on the stack. Memory may have run out where failing for that would leave
+// the transaction open (see OpenReader).
+void run_repair(Call& call, std::initializer_list<std::string_view> parts) {
+  char sql[8192];
   TextSink sink(sql, sizeof sql);
-  sink.put("DROP ");
-  sink.put(object.type());
-  sink.put(" IF EXISTS main.");
-  sink.put(object.name());
-  return !object.met || run_made(connection, sql, failure);
+  for (const std::string_view part : parts) {
+    sink.put(part);
+  }
+  Attempt attempt(call);
+  run_script(attempt, sql);
+  call.require((attempt.failure().rc() & 0xff) != SQLITE_ERROR, not_repaired);
+  call.adopt(attempt);
 }
 
-// "CREATE TRIGGER fence_…", as it is in a file, with the schema before the name.
-bool make(Connection* connection, const OwnObject& object, Failure* failure) noexcept {
-  const size_t verb = sizeof "CREATE " - 1 + object.type().size() + 1;
+void drop(Call& call, const OwnObject& object) {
+  if (object.met) {
+    run_repair(call, {"DROP ", object.type(), " IF EXISTS main.", object.name()});
+  }
+}
+
+// A file stores "CREATE TRIGGER fence_…", so the schema is put before the name.
+void create(Call& call, const OwnObject& object) {
   std::string_view rest = object.sql();
-  rest.remove_prefix(verb);
-  Text sql;
-  TextSink sink(sql, sizeof sql);
-  sink.put(beginning_of(object.sql(), verb));
-  sink.put("main.");
-  sink.put(rest);
-  return run_made(connection, sql, failure);
+  const std::string_view verb = beginning_of(rest, sizeof "CREATE " + object.type().size());
+  rest.remove_prefix(verb.size());
+  run_repair(call, {verb, "main.", rest});
 }
 
-bool compare(Connection* connection, SchemaCheck* schema, Failure* failure) noexcept {
-  Difference difference;
-  VerifyStep step = schema->start(connection, failure) ? VerifyStep::found : VerifyStep::failed;
-  while (step == VerifyStep::found) {
-    step = schema->next(&difference, failure);
-    if (step == VerifyStep::found && is_impostor(difference)) {
-      failure->refuse(not_repaired);
-      return false;
+// Everything is dropped before anything is created, because a name may have gone to another object.
+// Indexes go first, because SQLite drops none while a statement reads.
+void create_again(Call& call, std::span<const OwnObject> objects) {
+  for (const OwnObject& object : objects) {
+    if (is_repairable(object) && object.type() == "index") {
+      drop(call, object);
     }
   }
-  return step == VerifyStep::done;
-}
-
-template <typename Act>
-bool for_each_repairable(const SchemaCheck& schema, Act act) noexcept {
-  for (int i = 0; i < schema.count(); ++i) {
-    if (is_repairable(schema.object(i)) && !act(schema.object(i))) {
-      return false;
+  const OpenReader way_out(call);
+  for (const OwnObject& object : objects) {
+    if (is_repairable(object) && object.type() != "index") {
+      drop(call, object);
     }
   }
-  return true;
-}
-
-// Everything is dropped before anything is made: a name may have gone to another object.
-// Indexes first, since SQLite drops none while somebody reads.
-bool make_anew(Connection* connection, const SchemaCheck& schema, Failure* failure) noexcept {
-  const auto drop_index = [&](const OwnObject& one) {
-    return one.type() != "index" || drop(connection, one, failure);
-  };
-  const auto drop_other = [&](const OwnObject& one) {
-    return one.type() == "index" || drop(connection, one, failure);
-  };
-  const auto make_one = [&](const OwnObject& one) { return make(connection, one, failure); };
-  if (!for_each_repairable(schema, drop_index)) {
-    return false;
+  for (const OwnObject& object : objects) {
+    if (is_repairable(object)) {
+      create(call, object);
+    }
   }
-  const OpenReader way_out(connection->db);
-  return for_each_repairable(schema, drop_other) && for_each_repairable(schema, make_one) &&
-         // A trigger that was made stands behind the marker, where it must not.
-         make_marker(connection, failure) && prepare_end(connection, failure);
+  make_marker(call);  // A new trigger stands behind the marker, where it must not.
+  prepare_end(call);
 }
 
 // A power cut must not reopen a table that was repaired. Unlike run_durably, this writes nothing if
 // nothing needs repair, and also works under an authorizer that forbids the flush's pragma.
-template <typename Write>
-bool run_flushed(Connection* connection, Write write, Failure* failure) noexcept {
-  Failure unflushed;
-  const DurableCommit durable(connection, &unflushed);
-  if (unflushed.rc() == SQLITE_NOMEM) {
-    failure->out_of_memory();
-    return false;
-  }
-  const auto judge = [](Failure*) { return true; };
-  return run_write(connection, judge, write, failure);
+void run_flushed(Call& call, Write write) {
+  Attempt flush(call);
+  const DurableCommit durable(flush);
+  call.require_memory(flush.failure().rc() != SQLITE_NOMEM);
+  run_write(call, write);
 }
 
-// Has a protected table with rows lost both its INSERT and its DELETE trigger?
-bool finds_rebuilt_table(Connection* connection) noexcept {
+void repair(SqlCall& call, bool has_reader) {
+  Connection* connection = call.connection();
+  int objects = 0;
+  int tables = 0;
+  check_may_change_schema(call);
+  run_flushed(call, [&] {
+    objects = connection->repairs_at_load ? 0 : repair_schema(call);
+    tables = repair_protections(call, has_reader);
+  });
+  connection->protected_tables.forget();
+  if (!call.ok()) {
+    return;
+  }
+  call.transaction().durable |= tables > 0 && call.transaction().enlisted();
+  if (objects + tables > 0) {
+    sqlite3_log(SQLITE_NOTICE, "fence_repair: recreated %d objects", objects + tables);
+  }
+  return_defensive(connection);
+  call.result(objects + tables);
+}
+
+// Whether a protected table with rows has lost both its INSERT and its DELETE trigger.
+bool finds_rebuilt_table(Call& call) {
   constexpr const char* without_triggers =
       "SELECT relation FROM main.fence_protected_v1 WHERE relation COLLATE NOCASE NOT IN"
       " (SELECT substr(name, 9, length(name) - 15) FROM main.sqlite_schema WHERE type = 'trigger'"
       " AND (name GLOB 'fence_p_*_insert' OR name GLOB 'fence_p_*_delete'))%.*s";
-  OwnRows tables(connection);
-  Failure unread;
-  bool found = false;
-  // SQLite would log a missing table as an error.
-  if (sqlite3_table_column_metadata(connection->db, "main", "fence_protected_v1", nullptr, nullptr,
-                                    nullptr, nullptr, nullptr, nullptr) == SQLITE_OK &&
-      tables.start(without_triggers, "", &unread)) {
-    while (!found && tables.step(&unread)) {
-      found = has_rows(connection, tables.text(0));
+  // SQLite would log a query of a missing table as an error.
+  if (sqlite3_table_column_metadata(call.db(), "main", "fence_protected_v1", nullptr, nullptr,
+                                    nullptr, nullptr, nullptr, nullptr) != SQLITE_OK) {
+    return false;
+  }
+  for (OneOffQuery tables(call, without_triggers, ""); tables.next();) {
+    if (has_rows(call, tables.text(0))) {
+      return true;
     }
   }
-  return found;
+  return false;
 }
 
 }  // namespace
 
-void repair_at_load(Connection* connection) noexcept {
+int repair_schema(Call& call) {
+  const Installed installed = find_installed(call);
+  call.require(installed != Installed::no, reasons::not_installed);
+  call.require(installed != Installed::partly, reasons::partly_installed);
+  // An older file is mended in its own format, because a changed trigger can block its upgrade.
+  const int64_t format = read_format(call);
+  call.require(is_known_format(format), reasons::unknown_format, format);
+
+  SchemaCheck schema;
+  schema.start(call);
+  while (const std::optional<Difference> found = schema.next(call)) {
+    call.require(!is_impostor(*found), not_repaired);
+  }
+  const std::span<const OwnObject> objects = schema.objects();
+  const bool marker_sound = marker_stands(call) && std::ranges::none_of(objects, is_changed_marker);
+  const auto count = std::ranges::count_if(objects, is_repairable) + (marker_sound ? 0 : 1);
+  if (count == 0 || !call.ok()) {
+    return 0;
+  }
+  call.note_write();
+  create_again(call, objects);
+  return static_cast<int>(count);
+}
+
+// It is no FENCE_FUNCTION, because it looks for readers before the CallScope runs statements.
+void fence_repair(sqlite3_context* context, int count, sqlite3_value** values) {
+  SqlCall call(context, count, values);
+  const bool has_reader = may_have_reader(call.db());
+  const CallScope scope(call);
+  repair(call, has_reader);
+  if (!call.ok()) {
+    call.failure().raise(context);
+  }
+}
+
+void repair_at_load(Connection* connection) {
   sqlite3* db = connection->db;
   if (!layer(Layer::load_repairs) || sqlite3_db_readonly(db, "main") != 0 ||
       sqlite3_get_autocommit(db) == 0 || sqlite3_txn_state(db, nullptr) != SQLITE_TXN_NONE) {
     return;
   }
-  const NoBusyTimeout at_once(connection);
-  if (!finds_rebuilt_table(connection)) {
+  Call call(connection);
+  const NoBusyTimeout at_once(call);
+  if (!finds_rebuilt_table(call)) {
     return;
   }
   // DEFENSIVE mode lets Fence write its tables only from inside a statement. After the read, SQLite
   // does not call the application's own busy handler for the write lock.
-  constexpr const char* repair =
-      "BEGIN; SELECT 1 FROM main.sqlite_schema LIMIT 1; SELECT fence_repair(); COMMIT";
-  Failure failure;
   connection->repairs_at_load = true;
-  if (!run_script(connection, repair, &failure)) {
+  run_script(call,
+             "BEGIN; SELECT 1 FROM main.sqlite_schema LIMIT 1; SELECT fence_repair(); COMMIT");
+  if (!call.ok()) {
     roll_back(connection);
     sqlite3_log(SQLITE_WARNING, "Fence could not protect a rebuilt table again: %s",
-                failure.message());
+                call.failure().message());
   }
   connection->repairs_at_load = false;
-}
-
-bool repair_locked(Connection* connection, int* count, WriteProgress* progress,
-                   Failure* failure) noexcept {
-  Installed installed = Installed::no;
-  if (!find_installed(connection, &installed, failure)) {
-    return false;
-  }
-  if (installed != Installed::yes) {
-    failure->refuse(installed == Installed::no ? reasons::not_installed
-                                               : reasons::partly_installed);
-    return false;
-  }
-  SchemaCheck schema;
-  bool stands = false;
-  int64_t format = 0;
-  if (!read_format(connection, &format, failure)) {
-    return false;
-  }
-  // An older file is mended in its own format, because a changed trigger can block its upgrade.
-  if (!is_known_format(format)) {
-    failure->refuse(reasons::unknown_format, format);
-    return false;
-  }
-  if (!compare(connection, &schema, failure) || !marker_stands(connection, &stands, failure)) {
-    return false;
-  }
-  for (int i = 0; i < schema.count(); ++i) {
-    const OwnObject& object = schema.object(i);
-    stands = stands && (!is_marker(object) || object.same);
-    *count += is_repairable(object) ? 1 : 0;
-  }
-  *count += stands ? 0 : 1;
-  progress->partial = *count > 0;
-  return *count == 0 || make_anew(connection, schema, failure);
-}
-
-void fence_repair(sqlite3_context* context, int, sqlite3_value**) {
-  Connection* connection = connection_of(context);
-  Failure failure;
-  int count = 0;
-  int tables = 0;
-  const bool has_reader = may_have_reader(connection->db);
-  const CallScope scope(connection, &failure);
-  const auto write = [&](WriteProgress* progress, Failure* failed) {
-    return (connection->repairs_at_load || repair_locked(connection, &count, progress, failed)) &&
-           repair_protections(connection, has_reader, &tables, progress, failed);
-  };
-  const bool done = scope.entered() && check_may_change_schema(connection, &failure) &&
-                    run_flushed(connection, write, &failure);
-  connection->protected_tables.forget();
-  if (!done) {
-    failure.raise(context);
-    return;
-  }
-  connection->transaction.durable |= tables > 0 && connection->transaction.enlisted();
-  count += tables;
-  if (count > 0) {
-    sqlite3_log(SQLITE_NOTICE, "fence_repair: recreated %d objects", count);
-  }
-  return_defensive(connection);
-  sqlite3_result_int(context, count);
 }
 
 }  // namespace fence

@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "core/base/boot_id.h"
+#include "core/base/layer.h"
 #include "core/hash/siphash.h"
 #include "core/protect/protection.h"
 #include "core/protect/settings.h"
@@ -17,6 +18,10 @@
 #include "core/state/ownership.h"
 
 namespace fence {
+
+inline bool is_sealed(const Seal& stored, const Seal& computed) {
+  return stored == computed || !layer(Layer::record_seal);
+}
 
 struct SealKey {
   unsigned char bytes[16] = {};

@@ -3,18 +3,18 @@
 #include <algorithm>
 
 #include "sqlite_ext/base/platform.h"
-#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/query.h"
 
 namespace fence {
 
 namespace {
 
-// How long a sleep may miss sqlite3_interrupt.
+// A sleep may miss sqlite3_interrupt for so long.
 constexpr int64_t interrupt_ms = 250;
 
 }  // namespace
 
-int64_t Pace::interval_ms(int64_t ahead) noexcept {
+int64_t Pace::interval_ms(int64_t ahead) {
   const int64_t now = boot_ms();
   began_ms_ = began_ms_ == 0 ? now : began_ms_;
   if (ahead != ahead_) {
@@ -30,41 +30,30 @@ int64_t Pace::interval_ms(int64_t ahead) noexcept {
   return std::clamp(std::max(wanted_ms, ahead * head_poll_ms), head_poll_ms, place_ms);
 }
 
-void sleep_briefly() noexcept { sleep_ms(head_poll_ms); }
-
-bool CommitWatch::note(Failure* failure) noexcept {
-  Use use(connection_, Sql::data_version);
-  if (use.step()) {
-    version_ = sqlite3_column_int64(use.get(), 0);
-    return true;
-  }
-  Failure unread;
-  unread.pass_on(connection_->db, use.rc());
-  if (!unread.is_busy()) {  // busy: a commit is in progress
-    *failure = unread;
-  }
-  return unread.is_busy();
-}
-
-bool CommitWatch::sleep(int64_t until_ms, int64_t interval_ms, Failure* failure) noexcept {
+void sleep_interval(Call& call, int64_t until_ms, int64_t interval_ms) {
   int64_t left_ms = std::clamp(until_ms - boot_ms(), head_poll_ms, interval_ms);
-  for (; left_ms > 0; left_ms -= interrupt_ms) {
+  for (; left_ms > 0 && call.ok(); left_ms -= interrupt_ms) {
     sleep_ms(std::min(left_ms, interrupt_ms));
-    if (!check_interrupt(caller_, failure)) {
-      return false;
-    }
+    check_interrupt(call);
   }
-  return true;
 }
 
-bool CommitWatch::wait(int64_t until_ms, int64_t interval_ms, Failure* failure) noexcept {
-  const int64_t seen = version_;
-  while (version_ == seen && boot_ms() < until_ms) {
-    if (!sleep(until_ms, interval_ms, failure) || !note(failure)) {
-      return false;
-    }
+void CommitWatch::note(Call& call) {
+  Attempt poll(call, polled_);
+  const int64_t version = ask_number(poll, Sql::data_version);
+  if (poll.ok()) {
+    version_ = version;
+  } else if (!poll.failure().is_busy()) {  // If it is busy, a commit is in progress.
+    call.adopt(poll);
   }
-  return true;
+}
+
+void CommitWatch::wait(Call& call, int64_t until_ms, int64_t interval_ms) {
+  const int64_t seen = version_;
+  while (call.ok() && version_ == seen && boot_ms() < until_ms) {
+    sleep_interval(call, until_ms, interval_ms);
+    note(call);
+  }
 }
 
 }  // namespace fence

@@ -3,50 +3,46 @@
 #ifndef FENCE_SQLITE_EXT_COMMIT_WATCH_H
 #define FENCE_SQLITE_EXT_COMMIT_WATCH_H
 
-#include "sqlite_ext/engine/failure.h"
+#include "sqlite_ext/engine/call.h"
 
 namespace fence {
 
-struct Connection;
-
-// The interval at which the first waiter of a line polls.
+// The first waiter of a line polls at this interval.
 constexpr int64_t head_poll_ms = 1;
+
+// Sleeps for interval_ms, or up to until_ms if that comes first. It fails if the call's connection
+// is interrupted, and does not sleep in a call that has failed.
+void sleep_interval(Call& call, int64_t until_ms, int64_t interval_ms);
 
 class CommitWatch {
  public:
-  // Polls on `connection`. sqlite3_interrupt on `caller`, which may be the same, fails a wait.
-  CommitWatch(Connection* connection, Connection* caller) noexcept
-      : connection_(connection), caller_(caller) {}
+  // It polls on this connection, which need not be that of the calls below.
+  explicit CommitWatch(Connection* polled) : polled_(polled) {}
 
-  // Later commits end the next wait. Without this call the first wait ends after one poll.
-  bool note(Failure* failure) noexcept;
-  // Returns after the next commit, or at until_ms. It polls every interval_ms.
-  bool wait(int64_t until_ms, int64_t interval_ms, Failure* failure) noexcept;
-  // Sleeps for interval_ms, or up to until_ms if that comes first.
-  bool sleep(int64_t until_ms, int64_t interval_ms, Failure* failure) noexcept;
+  // Later commits end the next wait. Without this, the first wait ends after one poll.
+  void note(Call& call);
+  // Returns after the next commit, or at until_ms. Between polls it calls sleep_interval.
+  void wait(Call& call, int64_t until_ms, int64_t interval_ms);
 
  private:
-  Connection* connection_;
-  Connection* caller_;
+  Connection* polled_;
   int64_t version_ = 0;
 };
 
 // How fast a waiter advances in its line.
 class Pace {
  public:
-  // The interval at which it polls, now that this many are ahead of it. That is about half the time
-  // until its turn, because the polls of a long line would take the CPU from the key's holder.
-  int64_t interval_ms(int64_t ahead) noexcept;
+  // Returns the interval at which it polls, now that so many are ahead of it. That is about half
+  // the time until its turn, because the polls of a long line would take the CPU from the key's
+  // holder.
+  int64_t interval_ms(int64_t ahead);
 
  private:
   int64_t began_ms_ = 0;
   int64_t ahead_ = 0;
-  int64_t changed_ms_ = 0;  // when ahead_ last changed
-  int64_t turn_ms_ = 0;     // how long each turn took before that
+  int64_t changed_ms_ = 0;  // This is when ahead_ last changed.
+  int64_t turn_ms_ = 0;     // Each turn took so long before that.
 };
-
-// Before trying again for a lock that was busy.
-void sleep_briefly() noexcept;
 
 }  // namespace fence
 

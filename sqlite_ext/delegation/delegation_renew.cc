@@ -1,153 +1,76 @@
-// delegation_renew and delegation_renew_all: a greater token and a later deadline, as long as
+// delegation_renew and delegation_renew_all give a greater token and a later deadline, as long as
 // nobody else wants the key.
 #include "core/base/argument.h"
 #include "sqlite_ext/base/json_text.h"
-#include "sqlite_ext/delegation/delegation_store.h"
 #include "sqlite_ext/delegation/lock_state.h"
 #include "sqlite_ext/delegation/waiter_store.h"
-#include "sqlite_ext/engine/arguments.h"
-#include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/txn/function.h"
 
 namespace fence {
 
 namespace {
 
-// A renewal under way, of one key or of many.
-struct Renewal {
-  explicit Renewal(Connection* caller) noexcept : connection(caller) {}
-
-  Connection* connection;
-  int64_t lease_ms = 0;
-  Arena arena;
-  LockState state;
-  bool flushed = false;      // now
-  bool needs_flush = false;  // found out meanwhile
-};
-
-// May the holder renew what is in renewal->state? reason: nullptr, or why not.
-bool judge(Renewal* renewal, const LockCall& call, const Reason** reason,
-           Failure* failure) noexcept {
-  const LockState& state = renewal->state;
-  Queue queue;
-  if (!read_queue(renewal->connection, state.seal_key(), call.name, 0, state.moment.now_ms, 0,
-                  &queue, failure)) {
-    return false;
+// Runs write(is_flushed) without a flush, and again with one if it needs that.
+void run_renewal(Call& call, FunctionRef<WriteOutcome(bool)> write) {
+  check_no_transaction(call);
+  if (run_quickly(call, [&] { return write(false); }) == WriteOutcome::needs_flush) {
+    run_alone(call, [&] { write(true); });
   }
-  *reason = judge_renewal(state.delegation.state, call.by, queue.others > 0, state.moment);
-  return true;
 }
 
-bool renew_stored(Renewal* renewal, const LockName& name, Failure* failure) noexcept {
-  LockState* state = &renewal->state;
-  int64_t counter = 0;
-  if (is_longest(state->scope, renewal->lease_ms)) {
-    renewal->needs_flush = true;
-    if (!renewal->flushed) {
-      return false;
+// Says why the caller may not renew the delegation in the state, or returns null if it may.
+const Reason* judge(Call& call, const LockCall& caller, const LockState& state) {
+  const Queue queue = read_queue(call, state.seal_key(), caller.name, 0, state.moment.now_ms, 0);
+  return judge_renewal(state.delegation.state, caller.by, queue.others > 0, state.moment);
+}
+
+// The caller then stores the life.
+WriteOutcome renew_stored(Call& call, const LockName& name, int64_t lease_ms, bool is_flushed,
+                          LockState& state) {
+  if (is_longest(state.scope, lease_ms)) {
+    if (!is_flushed) {
+      return WriteOutcome::needs_flush;
     }
-    state->scope.note_lease(renewal->lease_ms, state->home.life.incarnation);
-    if (!store_scope(renewal->connection, state->seal_key(), name.scope, state->scope, true,
-                     failure)) {
-      return false;
-    }
+    store_longest(call, name.scope, lease_ms, state);
   }
-  if (!next_counter(state, &counter, failure)) {
-    return false;
-  }
-  renew(counter, renewal->lease_ms, state->moment, &state->delegation.state);
-  return store_delegation(renewal->connection, state->seal_key(), name, state->delegation, true,
-                          failure);
+  const int64_t counter = next_counter(call, state);
+  renew(counter, lease_ms, state.moment, &state.delegation.state);
+  store_delegation(call, state.seal_key(), name, state.delegation, true);
+  return WriteOutcome::done;
 }
 
-bool renew_one(Renewal* renewal, const LockCall& call, Failure* failure) noexcept {
-  Connection* connection = renewal->connection;
-  LockState* state = &renewal->state;
-  const Reason* reason = nullptr;
-  *state = LockState();
-  if (!read_home_now(connection, &renewal->arena, state, failure) ||
-      !check_home(*state, call.name, failure) ||
-      !read_lock(connection, call.name, state, failure) ||
-      !check_generation(connection, state->home.control.generation, failure) ||
-      !judge(renewal, call, &reason, failure)) {
-    return false;
-  }
-  if (reason != nullptr) {
-    return refuse_lock(*reason, *state, call, failure);
-  }
-  return renew_stored(renewal, call.name, failure) && store_life(connection, state->home, failure);
-}
-
-}  // namespace
-
-// (scope, key, holder, token, lease_ms)
-void delegation_renew(sqlite3_context* context, int, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  Renewal renewal(connection);
-  LockCall call;
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  const auto read = [&] {
-    read_token(values[3], &call.by);
-    return read_lock_name(connection, values, &call.name, &failure) &&
-           read_holder(values[2], &call.by.holder, &failure) &&
-           read_lease(values[4], &renewal.lease_ms, &failure);
-  };
-  const auto write = [&](Failure* refused) { return renew_one(&renewal, call, refused); };
-  if (!scope.entered() || !read() || !check_no_transaction(connection, &failure) ||
-      !run_lease(connection, &renewal.flushed, &renewal.needs_flush, write, &failure)) {
-    name_lock(call.name, &failure);
-    failure.raise(context);
-    return;
-  }
-  note_life(connection, renewal.state.home.life);
-  renewal.state.delegation.state.recovery = false;  // that was said with the grant
-  answer_grant(context, renewal.state, receipt_for(renewal.state.delegation.state));
-}
-
-namespace {
-
-// Renews what can be, and takes the others out of the list.
-bool renew_each(Renewal* renewal, const WriterHash& holder, NamedDelegation** first,
-                Failure* failure) noexcept {
-  Connection* connection = renewal->connection;
-  LockState* state = &renewal->state;
-  *state = LockState();
-  if (!read_home_now(connection, &renewal->arena, state, failure) ||
-      !check_generation(connection, state->home.control.generation, failure) ||
-      !read_delegations_of(connection, state->seal_key(), holder, &renewal->arena, first,
-                           failure)) {
-    return false;
-  }
-  for (NamedDelegation** at = first; *at != nullptr;) {
-    NamedDelegation* one = *at;
-    const LockCall call{one->name, {holder, one->stored.state.token(), true}};
-    const Reason* reason = nullptr;
-    if (!read_lock(connection, one->name, state, failure) ||
-        !judge(renewal, call, &reason, failure)) {
-      return false;
-    }
-    if (reason != nullptr || !state->home.arbitrates(one->name)) {
-      *at = one->next;
+// Renews those of the list that can be renewed, and takes the others out of it.
+WriteOutcome renew_each(Call& call, NamedDelegation*& list, int64_t lease_ms, bool is_flushed,
+                        LockState& state) {
+  for (NamedDelegation** link = &list; *link != nullptr && call.ok();) {
+    NamedDelegation& one = **link;
+    read_lock(call, one.name, state);
+    if (judge(call, holder_of(one), state) != nullptr || !state.home.arbitrates(one.name)) {
+      *link = one.next;
       continue;
     }
-    if (!renew_stored(renewal, one->name, failure)) {
-      return false;
+    if (renew_stored(call, one.name, lease_ms, is_flushed, state) == WriteOutcome::needs_flush) {
+      return WriteOutcome::needs_flush;
     }
-    one->stored = state->delegation;
-    at = &one->next;
+    one.stored = state.delegation;
+    link = &one.next;
   }
-  return *first == nullptr || store_life(connection, state->home, failure);
+  if (list != nullptr) {
+    store_life(call, state.home);
+  }
+  return WriteOutcome::done;
 }
 
-void answer_renewed(sqlite3_context* context, const NamedDelegation* first,
-                    const LockState& state) noexcept {
-  JsonResult json(context);
+void answer_renewed(SqlCall& call, const NamedDelegation* list, int64_t now_ms) {
+  if (!call.ok()) {
+    return;
+  }
+  JsonResult json(call.context());
   json.put("[");
-  for (const NamedDelegation* one = first; one != nullptr; one = one->next) {
+  for (const NamedDelegation* one = list; one != nullptr; one = one->next) {
     const Delegation& renewed = one->stored.state;
-    put_renewed(one->name.scope, one->name.key, renewed.token(),
-                renewed.deadline_ms - state.moment.now_ms, &json);
+    put_renewed(one->name.scope, one->name.key, renewed.token(), renewed.deadline_ms - now_ms,
+                &json);
   }
   json.put("]");
   json.finish();
@@ -155,26 +78,43 @@ void answer_renewed(sqlite3_context* context, const NamedDelegation* first,
 
 }  // namespace
 
-// (holder, lease_ms)
-void delegation_renew_all(sqlite3_context* context, int, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  Renewal renewal(connection);
-  WriterHash holder{};
-  NamedDelegation* first = nullptr;
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  const auto write = [&](Failure* refused) {
-    return renew_each(&renewal, holder, &first, refused);
-  };
-  if (!scope.entered() || !read_holder(values[0], &holder, &failure) ||
-      !read_lease(values[1], &renewal.lease_ms, &failure) ||
-      !check_no_transaction(connection, &failure) ||
-      !run_lease(connection, &renewal.flushed, &renewal.needs_flush, write, &failure)) {
-    failure.raise(context);
-    return;
-  }
-  note_life(connection, renewal.state.home.life);
-  answer_renewed(context, first, renewal.state);
+// (scope, key, holder, token, lease_ms): the same JSON as for a grant.
+FENCE_FUNCTION(delegation_renew) {
+  const LockCall caller{call.lock_name(), read_holding(call)};
+  const int64_t lease_ms = read_delegation_ms(call, 4);
+  LockState state;
+  run_renewal(call, [&](bool is_flushed) {
+    state = read_home_now(call);
+    check_home(call, state.home, caller.name);
+    read_lock(call, caller.name, state);
+    check_generation(call, state.home);
+    check_holder(call, judge(call, caller, state), caller, state.delegation.state);
+    const WriteOutcome outcome = renew_stored(call, caller.name, lease_ms, is_flushed, state);
+    if (outcome == WriteOutcome::done) {
+      store_life(call, state.home);
+    }
+    return outcome;
+  });
+  note_life(call, state.home.life);
+  GrantReceipt answer = receipt_for(state.delegation.state);
+  answer.recovery = false;  // The grant has already reported that.
+  answer_grant(call, state, answer);
+}
+
+// (holder, lease_ms): a JSON array of the delegations that were renewed.
+FENCE_FUNCTION(delegation_renew_all) {
+  const WriterHash holder = call.writer(0, reasons::bad_holder);
+  const int64_t lease_ms = read_delegation_ms(call, 1);
+  LockState state;
+  NamedDelegation* list = nullptr;
+  run_renewal(call, [&](bool is_flushed) {
+    state = read_home_now(call);
+    check_generation(call, state.home);
+    list = read_delegations_of(call, state.seal_key(), holder);
+    return renew_each(call, list, lease_ms, is_flushed, state);
+  });
+  note_life(call, state.home.life);
+  answer_renewed(call, list, state.moment.now_ms);
 }
 
 }  // namespace fence

@@ -1,73 +1,61 @@
-// The rows about single record locks: delegations, scopes, accepted tokens.
-// What is read is compared with its seal; ZF019 where it was changed past Fence.
+// The rows about single record locks: delegations, scopes and accepted tokens. A reader fails with
+// ZF019 if a row was changed outside Fence. A writer is told whether it `replaces` a stored row.
 #ifndef FENCE_SQLITE_EXT_DELEGATION_STORE_H
 #define FENCE_SQLITE_EXT_DELEGATION_STORE_H
 
-#include "sqlite_ext/base/arena.h"
-#include "sqlite_ext/engine/clock.h"
-#include "sqlite_ext/engine/delegation_seal.h"
-#include "sqlite_ext/engine/statements.h"
+#include <optional>
+
+#include "sqlite_ext/delegation/home_store.h"
 
 namespace fence {
 
-struct Connection;
-struct Home;
-
-// The newest delegation of a key; state.exists: there is one.
-bool read_delegation(Connection* connection, const SealKey& seal_key, const LockName& name,
-                     StoredDelegation* delegation, Failure* failure) noexcept;
-// there: in the place of the one that is stored.
-bool store_delegation(Connection* connection, const SealKey& seal_key, const LockName& name,
-                      const StoredDelegation& delegation, bool there, Failure* failure) noexcept;
+// Returns the key's newest delegation. Its state says whether one exists.
+StoredDelegation read_delegation(Call& call, const SealKey& seal_key, const LockName& name);
+void store_delegation(Call& call, const SealKey& seal_key, const LockName& name,
+                      const StoredDelegation& delegation, bool replaces);
 // Only `released` may differ from the stored row. SQLite rewrites each index on a column that an
 // UPDATE sets, so setting no other column saves a page.
-bool store_released(Connection* connection, const SealKey& seal_key, const LockName& name,
-                    const StoredDelegation& delegation, Failure* failure) noexcept;
+void store_released(Call& call, const SealKey& seal_key, const LockName& name,
+                    const StoredDelegation& delegation);
 
-// Several of them, whose names lie in an arena.
+// An element of a list in the call's memory. A list is null if it is empty, and after a failure.
 struct NamedDelegation {
   NamedDelegation* next = nullptr;
   LockName name;
   StoredDelegation stored;
 };
-// What a holder has not released, in the order of the names.
-bool read_delegations_of(Connection* connection, const SealKey& seal_key, const WriterHash& holder,
-                         Arena* arena, NamedDelegation** first, Failure* failure) noexcept;
-// What is outstanding since a time, of all holders, those of one holder side by side.
-bool read_outstanding(Connection* connection, const Home& home, int64_t after_ms, Arena* arena,
-                      NamedDelegation** first, Failure* failure) noexcept;
+// Returns what the holder has not released, in the order of the names.
+NamedDelegation* read_delegations_of(Call& call, const SealKey& seal_key, const WriterHash& holder);
+// Returns what is not released and ends after that time, in the order of the holders.
+NamedDelegation* read_outstanding(Call& call, const Home& home, int64_t after_ms);
 
-// Forgets a few that are over for the longest time, where many are stored. Says in home->life
-// whether that loses something; the caller stores it.
-bool forget_oldest(Connection* connection, Home* home, int64_t now_ms, Arena* arena,
-                   Failure* failure) noexcept;
+// Deletes a few that ended long ago, if many are stored. If one of them was never released, the
+// home's life is no longer clean, which the caller must store.
+void forget_oldest(Call& call, Home& home, int64_t now_ms);
 
-// How many are not over: of one holder, or with nullptr of all.
-bool count_live(Connection* connection, const Home& home, const WriterHash* holder, int64_t now_ms,
-                int64_t* count, Failure* failure) noexcept;
-// Are they fewer than most? Seldom counts. Only under the write lock, in a transaction of Fence's.
-bool has_room(Connection* connection, const Home& home, const WriterHash* holder, int64_t now_ms,
-              int64_t most, bool* room, Failure* failure) noexcept;
+// Returns how many have not ended: those of the holder, or all if it is null.
+int64_t count_live(Call& call, const Home& home, const WriterHash* holder, int64_t now_ms);
+// Returns whether those are fewer than `most`, and seldom has to count them. Call it only under the
+// write lock, in a transaction of Fence's own.
+bool has_room(Call& call, const Home& home, const WriterHash* holder, int64_t now_ms, int64_t most);
 
-bool read_scope(Connection* connection, const SealKey& seal_key, std::string_view scope,
-                StoredScope* stored, bool* found, Failure* failure) noexcept;
-bool store_scope(Connection* connection, const SealKey& seal_key, std::string_view scope,
-                 const StoredScope& stored, bool there, Failure* failure) noexcept;
+// A scope has no row until its effects are set.
+std::optional<StoredScope> read_scope(Call& call, const SealKey& seal_key, std::string_view name);
+void store_scope(Call& call, const SealKey& seal_key, std::string_view name,
+                 const StoredScope& scope, bool replaces);
 
-// floor->exists: there is one.
-bool read_token_floor(Connection* connection, const SealKey& seal_key, const LockName& name,
-                      TokenFloor* floor, Failure* failure) noexcept;
-bool store_token_floor(Connection* connection, const SealKey& seal_key, const LockName& name,
-                       const TokenFloor& floor, bool there, Failure* failure) noexcept;
+// The floor says whether it exists.
+TokenFloor read_token_floor(Call& call, const SealKey& seal_key, const LockName& name);
+void store_token_floor(Call& call, const SealKey& seal_key, const LockName& name,
+                       const TokenFloor& floor, bool replaces);
 
-// Take a row as Sql::read_delegation and the like have its columns. False where a value cannot be,
-// or the seal is broken. Names are borrowed from the row.
-bool take_delegation(sqlite3_stmt* row, const SealKey& seal_key, LockName* name,
-                     StoredDelegation* delegation) noexcept;
-bool take_scope(sqlite3_stmt* row, const SealKey& seal_key, std::string_view scope,
-                StoredScope* stored) noexcept;
-bool take_token_floor(sqlite3_stmt* row, const SealKey& seal_key, const LockName& name,
-                      TokenFloor* floor) noexcept;
+// These take a row of Sql::read_delegation, read_scope or read_token_floor. They are false for an
+// impossible value or a broken seal. A name that they take is borrowed from the row.
+bool take_delegation(const Row& row, const SealKey& seal_key, LockName& name,
+                     StoredDelegation& delegation);
+bool take_scope(const Row& row, const SealKey& seal_key, std::string_view name, StoredScope& scope);
+bool take_token_floor(const Row& row, const SealKey& seal_key, const LockName& name,
+                      TokenFloor& floor);
 
 }  // namespace fence
 

@@ -1,91 +1,96 @@
-// One call of delegation_grant, from its first look to its answer.
+// One call of delegation_grant, from its first try to its answer.
 //
-// A look costs no lock; what it finds possible is judged again under main's write lock, and done
-// there. Who has to wait takes a place in the queue of the key and looks every few milliseconds:
-// SQLite tells nobody that another process has committed.
+// Each try is a short transaction under main's write lock. It reads the key, asks core's
+// judge_grant, and stores either the delegation or a place in the key's queue. Between tries the
+// caller holds no lock, and polls, because SQLite tells nobody that another process has committed.
 #ifndef FENCE_SQLITE_EXT_GRANT_H
 #define FENCE_SQLITE_EXT_GRANT_H
 
 #include "sqlite_ext/delegation/commit_watch.h"
-#include "sqlite_ext/delegation/delegation_store.h"
 #include "sqlite_ext/delegation/lock_state.h"
 #include "sqlite_ext/delegation/waiter_store.h"
 
 namespace fence {
 
+// The arguments of delegation_grant.
 struct GrantCall {
   LockCall lock;
   int64_t lease_ms = 0;
   int64_t wait_ms = 0;
-  std::string_view request;  // empty: not named
+  std::string_view request_id;  // It is empty if none was given.
   Requester requester;
 
-  RequestMark mark() const noexcept {
-    return mark_request(lock.name.scope, lock.name.key, lock.by.holder, request);
+  bool has_request_id() const { return !request_id.empty(); }
+  RequestMark mark() const {
+    return mark_request(lock.name.scope, lock.name.key, lock.by.holder, request_id);
   }
 };
 
 class Grant {
  public:
-  Grant(Connection* connection, const GrantCall& call) noexcept
-      : connection_(connection), call_(call) {}
-  Grant(const Grant&) = delete;
-  Grant& operator=(const Grant&) = delete;
+  explicit Grant(const GrantCall& wanted) : wanted_(wanted), name_(wanted.lock.name) {}
 
-  // What it refuses with has its texts here, so this must outlive the failure.
-  bool run(Failure* failure) noexcept;
-  // As it was granted.
-  const LockState& state() const noexcept { return state_; }
-  const GrantReceipt& answer() const noexcept { return answer_; }
+  // Returns when the delegation is committed, or when the call has failed.
+  void run(Call& call);
+
+  // These are valid once it was granted.
+  const LockState& state() const { return state_; }
+  const GrantReceipt& answer() const { return answer_; }
 
  private:
   enum class Outcome : unsigned char {
-    failed,
     granted,
-    waits,
-    unready,  // something has to be flushed first
+    queued,   // It has a place in the queue.
+    unready,  // A new life or a longest lease must be flushed first.
+    busy,     // Another connection had the write lock, and there is time left.
+    failed,
   };
 
-  // Reads what there is; refuses where it need not be looked at any further.
-  bool look(Failure* failure) noexcept;
-  bool check_still_waits(Failure* failure) noexcept;
-  bool is_ready() const noexcept;
-  GrantVerdict judge() noexcept;
+  // One try.
+  Outcome try_once(Call& call);
+  Outcome try_locked(Call& call);
+  void read(Call& call);
+  GrantVerdict judge();
 
-  // Under the lock.
-  bool act(Failure* failure) noexcept;
-  bool renew_own(Failure* failure) noexcept;
-  bool take_over(const GrantVerdict& verdict, Failure* failure) noexcept;
-  bool wait_on(const GrantVerdict& verdict, Failure* failure) noexcept;
-  bool check_room(Failure* failure) noexcept;
-  bool check_quarantine(Failure* failure) noexcept;
-  bool refuse_contended(Failure* failure) const noexcept;
+  // What a try stores.
+  void grant(Call& call, const GrantVerdict& verdict);
+  void begin_delegation(Call& call, const GrantVerdict& verdict);
+  void keep_waiting(Call& call);
+  void take_place(Call& call);
 
-  bool make_ready(Failure* failure) noexcept;
-  // Until there is something to do under the lock. False: failed.
-  bool pause(Failure* failure) noexcept;
-  bool may_act() noexcept;
-  bool recover(const Failure& tried, Failure* failure) noexcept;
-  void leave() noexcept;
+  // What a try refuses.
+  void check_room(Call& call) const;
+  void check_quarantine(Call& call) const;
+  void refuse_contended(Call& call) const;
 
-  Connection* connection_;
-  const GrantCall& call_;
-  Arena arena_;
+  // Between tries, and after the last.
+  void make_ready(Call& call);
+  void pause(Call& call);
+  bool is_worth_a_try(Call& call);
+  void give_up_place(Call& call) const;
+
+  const GrantCall& wanted_;
+  const LockName& name_;
+  int64_t until_ms_ = 0;  // It gives up then.
+  GrantReceipt answer_;
+
+  // The last read has found these.
+  Arena texts_;  // Each read clears it, so that a long wait does not add up.
   LockState state_;
   Queue queue_;
-  Pace pace_;
-  GrantReceipt earlier_;  // of the same request
-  GrantReceipt answer_;
-  Outcome outcome_ = Outcome::failed;
+  GrantReceipt earlier_answer_;  // It answered the same request before.
+  int64_t epoch_ = 0;  // The membership must keep this epoch. It is 0 before the first read.
 
-  int64_t epoch_ = 0;        // of the membership under which it began; 0: not yet known
-  int64_t until_ms_ = 0;     // when it gives up
-  int64_t due_ms_ = 0;       // when to look again, whatever happens
-  int64_t seq_ = 0;          // its place in the queue; 0: none
-  int64_t life_ = 0;         // of the home, in which it took that place
-  int64_t since_ms_ = 0;     // since when it waits for the delegation that stands there
-  int64_t since_first_ = 0;  // which that is
-  SealKey seal_key_;
+  // Its place in the queue, once that is committed.
+  int64_t place_ = 0;       // This is the seq of its row, or 0.
+  int64_t place_life_ = 0;  // It counts only in this life of the home.
+  SealKey place_seal_key_;  // A read that fails leaves no key in state_.
+
+  // These describe its wait.
+  int64_t since_first_ = 0;    // It waits for the delegation that began with this counter.
+  int64_t since_ms_ = 0;       // It has waited for that one since then.
+  int64_t look_again_ms_ = 0;  // It reads again then, even if nobody commits.
+  Pace pace_;
 };
 
 }  // namespace fence

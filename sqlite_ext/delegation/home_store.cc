@@ -1,17 +1,13 @@
 #include "sqlite_ext/delegation/home_store.h"
 
 #include <algorithm>
-#include <cstring>
 
 #include "core/base/failpoint.h"
-#include "core/base/layer.h"
 #include "core/base/name.h"
-#include "sqlite_ext/base/row.h"
 #include "sqlite_ext/delegation/delegation_store.h"
 #include "sqlite_ext/delegation/waiter_store.h"
-#include "sqlite_ext/engine/clock.h"
-#include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/file_format.h"
+#include "sqlite_ext/engine/query.h"
+#include "sqlite_ext/txn/transaction.h"
 
 namespace fence {
 
@@ -23,170 +19,124 @@ const Reason corrupt_delegations = {
 
 namespace {
 
-// Columns of Sql::read_home; those of home and life are counted from their first.
-enum Column : int { col_format, col_seal_key, col_generation, col_home, col_life = col_home + 8 };
-enum HomeColumn : int {
-  home_name,
-  home_epoch,
-  home_active,
-  home_homes,
-  home_participants,
-  home_ring,
-  home_protocol,
-  home_seal,
-};
-enum LifeColumn : int {
-  life_incarnation,
-  life_counter,
-  life_clean,
-  life_began_ms,
-  life_boot,
-  life_file,
-  life_seal,
-};
+const Reason other_container = {
+    Code::configuration,
+    "record locks in this file are held by a container with a different boot ID",
+    hints::other_boot_id};
 
-bool read_flag(sqlite3_stmt* row, int column, bool* flag) noexcept {
-  int64_t number = 0;
-  const bool known = read_integer(row, column, &number) && number >= 0 && number <= 1;
-  *flag = number == 1;
-  return known;
-}
+// The parts of Sql::read_home begin at these columns.
+enum Column : int { col_format, col_control, col_home = col_control + 2, col_life = col_home + 8 };
 
-bool read_version(sqlite3_stmt* row, int column, int* version) noexcept {
-  int64_t number = 0;
-  const bool known = read_integer(row, column, &number) && number >= 0 && number <= INT32_MAX;
-  *version = static_cast<int>(number);
-  return known;
-}
+bool is_version(int64_t number) { return number >= 0 && number <= INT32_MAX; }
 
-bool read_names(sqlite3_stmt* row, int column, NameList* names) noexcept {
-  std::string_view packed;
-  if (!read_blob(row, column, &packed)) {
-    return false;
-  }
-  *names = NameList(packed);
-  return names->is_sound();
-}
-
-}  // namespace
-
-bool take_home(sqlite3_stmt* row, int first, const SealKey& seal_key, StoredHome* home) noexcept {
-  Membership* membership = &home->membership;
-  Seal seal{};
-  membership->any_node = sqlite3_column_type(row, first + home_participants) == SQLITE_NULL;
-  return read_text(row, first + home_name, &home->name) &&
-         check_name(home->name) == NameFault::none &&
-         read_integer(row, first + home_epoch, &membership->epoch) && membership->epoch >= 1 &&
-         read_flag(row, first + home_active, &membership->active) &&
-         read_names(row, first + home_homes, &membership->homes) &&
-         (membership->any_node ||
-          read_names(row, first + home_participants, &membership->participants)) &&
-         read_version(row, first + home_ring, &membership->ring) &&
-         read_version(row, first + home_protocol, &membership->protocol) &&
-         read_16_bytes(row, first + home_seal, seal.bytes) &&
-         (seal == seal_home(seal_key, *home) || !layer(Layer::record_seal));
-}
-
-bool take_life(sqlite3_stmt* row, int first, const SealKey& seal_key, Life* life) noexcept {
-  Seal seal{};
-  return read_integer(row, first + life_incarnation, &life->incarnation) &&
-         life->incarnation >= 0 && read_integer(row, first + life_counter, &life->counter) &&
-         life->counter >= 0 && read_flag(row, first + life_clean, &life->clean) &&
-         read_integer(row, first + life_began_ms, &life->began_ms) &&
-         read_16_bytes(row, first + life_boot, life->boot.bytes) &&
-         read_16_bytes(row, first + life_file, life->file.bytes) &&
-         read_16_bytes(row, first + life_seal, seal.bytes) &&
-         (seal == seal_life(seal_key, *life) || !layer(Layer::record_seal));
-}
-
-namespace {
-
-bool copy_text(Arena* arena, std::string_view* text) noexcept {
-  const char* copy = arena->copy(*text);
-  *text = {copy, copy == nullptr ? 0 : text->size()};
-  return copy != nullptr;
-}
-
-bool copy_names(Arena* arena, NameList* names) noexcept {
-  std::string_view packed = names->packed();
-  const bool copied = copy_text(arena, &packed);
-  *names = NameList(packed);
-  return copied;
-}
-
-}  // namespace
-
-bool read_home(Connection* connection, Arena* arena, Home* home, Failure* failure) noexcept {
-  Use use(connection, Sql::read_home);
-  if (!use.step()) {
-    refuse_missing_row(connection, use.rc(), failure);
-    return false;
-  }
-  sqlite3_stmt* row = use.get();
-  Control* control = &home->control;
-  if (!check_format(sqlite3_column_int64(row, col_format), failure)) {
-    return false;
-  }
-  if (!read_16_bytes(row, col_seal_key, control->seal_key.bytes) ||
-      !read_integer(row, col_generation, &control->generation) || control->generation < 0) {
-    failure->refuse(reasons::corrupt_control);
-    return false;
-  }
-  if (!take_home(row, col_home, control->seal_key, &home->stored) ||
-      !take_life(row, col_life, control->seal_key, &home->life)) {
-    failure->refuse(reasons::corrupt_delegations);
-    return false;
-  }
-  Membership* membership = &home->stored.membership;
-  if (!copy_text(arena, &home->stored.name) || !copy_names(arena, &membership->homes) ||
-      !copy_names(arena, &membership->participants)) {
-    failure->out_of_memory();
-    return false;
-  }
-  return true;
-}
-
-namespace {
-
-bool write_home(Connection* connection, Sql sql, const SealKey& seal_key, const StoredHome& home,
-                Failure* failure) noexcept {
+void write_home(Call& call, Sql sql, const SealKey& seal_key, const StoredHome& home) {
   const Membership& membership = home.membership;
-  const std::string_view homes = membership.homes.packed();
-  const std::string_view participants = membership.participants.packed();
-  const Seal seal = seal_home(seal_key, home);
-  Row row;
-  row.kind = "home";
-  row.add(integer_field(1));
-  row.add(text_field(home.name));
-  row.add(integer_field(membership.epoch));
-  row.add(integer_field(membership.active ? 1 : 0));
-  row.add(blob_field(homes.data(), homes.size()));
-  row.add(membership.any_node ? Field() : blob_field(participants.data(), participants.size()));
-  row.add(integer_field(membership.ring));
-  row.add(integer_field(membership.protocol));
-  row.add(blob_field(seal.bytes, sizeof seal.bytes));
-  return write_row(connection, sql, row, failure);
+  write_row(call, sql, "home",
+            {1, home.name, membership.epoch, membership.active, blob(membership.homes.packed()),
+             membership.any_node ? Field() : blob(membership.participants.packed()),
+             membership.ring, membership.protocol, seal_home(seal_key, home)});
 }
 
-bool write_life(Connection* connection, Sql sql, const SealKey& seal_key, const Life& life,
-                Failure* failure) noexcept {
-  const Seal seal = seal_life(seal_key, life);
-  Row row;
-  row.kind = "life";
-  row.add(integer_field(1));
-  row.add(integer_field(life.incarnation));
-  row.add(integer_field(life.counter));
-  row.add(integer_field(life.clean ? 1 : 0));
-  row.add(integer_field(life.began_ms));
-  row.add(blob_field(life.boot.bytes, sizeof life.boot.bytes));
-  row.add(blob_field(life.file.bytes, sizeof life.file.bytes));
-  row.add(blob_field(seal.bytes, sizeof seal.bytes));
-  return write_row(connection, sql, row, failure);
+void write_life(Call& call, Sql sql, const SealKey& seal_key, const Life& life) {
+  write_row(call, sql, "life",
+            {1, life.incarnation, life.counter, life.clean, life.began_ms, life.boot, life.file,
+             seal_life(seal_key, life)});
+}
+
+// A backup may have been written into the very file that is open here.
+bool is_restored(const Connection& connection, const Life& life) {
+  return life.incarnation < connection.incarnation_seen ||
+         (life.incarnation == connection.incarnation_seen &&
+          life.counter < connection.counter_seen);
+}
+
+// Returns when the last grant of the life before can have been, on the clock of this boot. The file
+// may have come from another machine, which granted until a moment ago.
+int64_t begin_of_life(const Life& before) {
+  constexpr int64_t long_ago = -1000000000000;
+  const bool is_first = before.incarnation == 0;
+  return is_first ? long_ago : boot_ms();
+}
+
+// A new boot id normally means a reboot, which has ended every holder. But if the life began after
+// this kernel started, and has deadlines that fit this kernel's clock, its holders are still there.
+void check_holders_gone(Call& call, const Home& home) {
+  const BootId boot = read_boot_id(call);
+  const Life& life = home.life;
+  const int64_t uptime_ms = boot_ms();
+  if (!call.ok() || life.boot == boot || life.file != mark_of_main(call.connection()) ||
+      life.incarnation < now_ms() - uptime_ms) {
+    return;
+  }
+  const int64_t live = count_live(call, home, nullptr, uptime_ms);
+  const int64_t too_far = count_live(call, home, nullptr, uptime_ms + most_delegation_ms);
+  call.require(live == 0 || too_far > 0, other_container);
 }
 
 }  // namespace
 
-bool insert_home(Connection* connection, const SealKey& seal_key, Failure* failure) noexcept {
+std::string_view copy_text(Call& call, std::string_view text, Arena& memory) {
+  const char* copy = call.ok() ? memory.copy(text) : nullptr;
+  call.require_memory(copy != nullptr);
+  return {copy, copy == nullptr ? 0 : text.size()};
+}
+
+bool take_home(const Row& row, int first, const SealKey& seal_key, StoredHome& home) {
+  Membership& membership = home.membership;
+  std::string_view homes;
+  std::string_view participants;
+  int64_t ring = 0;
+  int64_t protocol = 0;
+  Seal seal{};
+  const int col_participants = first + 4;
+  membership.any_node = row.is_null(col_participants);
+  if (!read_columns(row, first, home.name, membership.epoch, membership.active, AsBlob{homes}) ||
+      (!membership.any_node && !read_column(row, col_participants, AsBlob{participants})) ||
+      !read_columns(row, col_participants + 1, ring, protocol, seal)) {
+    return false;
+  }
+  membership.homes = NameList(homes);
+  membership.participants = NameList(participants);
+  membership.ring = static_cast<int>(ring);
+  membership.protocol = static_cast<int>(protocol);
+  return check_name(home.name) == NameFault::none && membership.epoch >= 1 &&
+         membership.homes.is_sound() && membership.participants.is_sound() && is_version(ring) &&
+         is_version(protocol) && is_sealed(seal, seal_home(seal_key, home));
+}
+
+bool take_life(const Row& row, int first, const SealKey& seal_key, Life& life) {
+  Seal seal{};
+  return read_columns(row, first, life.incarnation, life.counter, life.clean, life.began_ms,
+                      life.boot, life.file, seal) &&
+         life.incarnation >= 0 && life.counter >= 0 && is_sealed(seal, seal_life(seal_key, life));
+}
+
+Home read_home(Call& call, Arena& texts) {
+  Home home;
+  Query row(call, Sql::read_home);
+  if (!row.expect_row()) {
+    return home;
+  }
+  Control& control = home.control;
+  check_format(call, row.integer(col_format));
+  call.require(read_columns(row, col_control, control.seal_key, control.generation) &&
+                   control.generation >= 0,
+               reasons::corrupt_control);
+  call.require(take_home(row, col_home, control.seal_key, home.stored) &&
+                   take_life(row, col_life, control.seal_key, home.life),
+               reasons::corrupt_delegations);
+
+  Membership& membership = home.stored.membership;
+  home.stored.name = copy_text(call, home.stored.name, texts);
+  membership.homes = NameList(copy_text(call, membership.homes.packed(), texts));
+  membership.participants = NameList(copy_text(call, membership.participants.packed(), texts));
+  if (!call.ok()) {
+    home = {};
+  }
+  return home;
+}
+
+void insert_home(Call& call, const SealKey& seal_key) {
   std::string_view local = "local";
   char packed[packed_room(1)];
   StoredHome home;
@@ -194,122 +144,62 @@ bool insert_home(Connection* connection, const SealKey& seal_key, Failure* failu
   home.membership.epoch = 1;
   home.membership.active = true;
   home.membership.homes = pack_names(&local, 1, packed);
-  return write_home(connection, Sql::insert_home, seal_key, home, failure) &&
-         write_life(connection, Sql::insert_life, seal_key, Life(), failure);
+  write_home(call, Sql::insert_home, seal_key, home);
+  write_life(call, Sql::insert_life, seal_key, Life());
 }
 
-bool store_membership(Connection* connection, const Home& home, Failure* failure) noexcept {
-  return write_home(connection, Sql::update_home, home.control.seal_key, home.stored, failure);
+void store_membership(Call& call, const Home& home) {
+  write_home(call, Sql::update_home, home.control.seal_key, home.stored);
 }
 
-bool store_life(Connection* connection, const Home& home, Failure* failure) noexcept {
-  return write_life(connection, Sql::update_life, home.control.seal_key, home.life, failure);
+void store_life(Call& call, const Home& home) {
+  write_life(call, Sql::update_life, home.control.seal_key, home.life);
 }
 
-namespace {
-
-// A backup may have been written into the very file that is open here.
-bool is_restored(Connection* connection, const Life& life) noexcept {
-  const bool behind =
-      life.incarnation < connection->incarnation_seen ||
-      (life.incarnation == connection->incarnation_seen && life.counter < connection->counter_seen);
-  if (!behind && !connection->transaction.took_place) {  // a rollback is no restore
-    note_life(connection, life);
+void note_life(Call& call, const Life& life) {
+  if (call.ok()) {
+    call.connection()->incarnation_seen = life.incarnation;
+    call.connection()->counter_seen = life.counter;
   }
-  return behind;
 }
 
-}  // namespace
-
-void note_life(Connection* connection, const Life& life) noexcept {
-  connection->incarnation_seen = life.incarnation;
-  connection->counter_seen = life.counter;
-}
-
-bool is_current_life(Connection* connection, const Life& life, bool* current,
-                     Failure* failure) noexcept {
-  BootId here;
-  if (!read_boot_id(connection, &here, failure) || !check_file_known(connection, failure)) {
+bool is_current_life(Call& call, const Life& life) {
+  const BootId boot = read_boot_id(call);
+  check_file_known(call);
+  if (!call.ok() || is_restored(*call.connection(), life)) {
     return false;
   }
-  *current = !is_restored(connection, life) && life.incarnation > 0 && life.boot == here &&
-             life.file == mark_of_main(connection);
-  return true;
+  if (!call.transaction().took_place) {  // Its rollback must not be taken for a restore.
+    note_life(call, life);
+  }
+  return life.incarnation > 0 && life.boot == boot && life.file == mark_of_main(call.connection());
 }
 
-namespace {
-
-// When the last grant of the life before can have been, on the clock of this life of the machine:
-// the file may have come from another one, where grants were made until a moment ago.
-int64_t begin_of_life(const Life& before) noexcept {
-  constexpr int64_t long_ago = -1000000000000;
-  return before.incarnation == 0 ? long_ago : boot_ms();  // 0: there was none
+void take_next_life(Call& call, Life& life) {
+  const BootId boot = read_boot_id(call);
+  check_file_known(call);
+  const int64_t last = std::max(life.incarnation, call.connection()->incarnation_seen);
+  call.require(last < INT64_MAX, reasons::corrupt_delegations);
+  if (!call.ok()) {
+    return;
+  }
+  life.clean = life.clean && last == 0;
+  life.began_ms = begin_of_life(life);
+  // It is also above the wall clock, because an older copy of the file may lack the last life.
+  life.incarnation = std::max(last + 1, now_ms());
+  life.boot = boot;
+  life.file = mark_of_main(call.connection());
 }
 
-}  // namespace
-
-// Above the wall clock, too: in an older copy of the file the last life may be missing.
-bool take_next_life(Connection* connection, Life* life, Failure* failure) noexcept {
-  BootId here;
-  if (!read_boot_id(connection, &here, failure) || !check_file_known(connection, failure)) {
-    return false;
-  }
-  const int64_t last = std::max(life->incarnation, connection->incarnation_seen);
-  if (last == INT64_MAX) {
-    failure->refuse(reasons::corrupt_delegations);
-    return false;
-  }
-  life->clean = life->clean && last == 0;
-  life->began_ms = begin_of_life(*life);
-  life->incarnation = std::max(last + 1, now_ms());
-  life->boot = here;
-  life->file = mark_of_main(connection);
-  return true;
-}
-
-namespace {
-
-const Reason other_container = {
-    Code::configuration,
-    "record locks in this file are held by a container with a different boot ID",
-    hints::other_boot_id};
-
-// A new boot id normally means a reboot, which has ended every holder. But if the life began after
-// this kernel started, and has deadlines that fit this kernel's clock, its holders are still there.
-bool check_holders_gone(Connection* connection, const Home& home, Failure* failure) noexcept {
-  BootId here;
-  if (!read_boot_id(connection, &here, failure)) {
-    return false;
-  }
-  const Life& life = home.life;
-  const int64_t uptime_ms = boot_ms();
-  if (life.boot == here || !(life.file == mark_of_main(connection)) ||
-      life.incarnation < now_ms() - uptime_ms) {
-    return true;
-  }
-  int64_t live = 0;
-  int64_t too_far = 0;
-  if (!count_live(connection, home, nullptr, uptime_ms, &live, failure) ||
-      !count_live(connection, home, nullptr, uptime_ms + most_delegation_ms, &too_far, failure)) {
-    return false;
-  }
-  if (live > 0 && too_far == 0) {
-    failure->refuse(other_container);
-    return false;
-  }
-  return true;
-}
-
-}  // namespace
-
-bool begin_life(Connection* connection, Home* home, Failure* failure) noexcept {
-  if (!check_holders_gone(connection, *home, failure) ||
-      !take_next_life(connection, &home->life, failure)) {
-    return false;
+void begin_life(Call& call, Home& home) {
+  check_holders_gone(call, home);
+  take_next_life(call, home.life);
+  if (!call.ok()) {
+    return;
   }
   FENCE_FAILPOINT("life.before_store");
-  return end_waits(connection, home->control.seal_key, {}, failure) &&
-         store_life(connection, *home, failure);
+  end_waits(call, home.control.seal_key, {});
+  store_life(call, home);
 }
 
 }  // namespace fence

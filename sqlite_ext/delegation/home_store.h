@@ -1,62 +1,78 @@
 // What this database is as a home of record locks: its name, the membership that it was told of,
-// and its life.
+// and its life. A life, or incarnation, ends with a reboot, and in a copy or restore of the file.
 #ifndef FENCE_SQLITE_EXT_HOME_STORE_H
 #define FENCE_SQLITE_EXT_HOME_STORE_H
 
-#include "sqlite_ext/base/arena.h"
-#include "sqlite_ext/engine/delegation_seal.h"
+#include "core/base/layer.h"
+#include "sqlite_ext/base/row.h"
 #include "sqlite_ext/state/control_store.h"
 
 namespace fence {
-
-struct Connection;
 
 struct Home {
   Control control;
   StoredHome stored;
   Life life;
 
-  const Membership& membership() const noexcept { return stored.membership; }
-  // Under what it grants now. Where no membership is in force that is epoch 0, which no token is
-  // of.
-  Reign reign() const noexcept {
-    return {membership().active ? membership().epoch : 0, life.incarnation};
-  }
-  // The home of a key; empty: nobody is.
-  std::string_view home_of(const LockName& name) const noexcept {
+  const Membership& membership() const { return stored.membership; }
+  // It grants under this now. Without an active membership the epoch is 0, which no token has.
+  Reign reign() const { return {membership().active ? membership().epoch : 0, life.incarnation}; }
+  // It is empty if the key has no home.
+  std::string_view home_of(const LockName& name) const {
     return membership().active ? fence::home_of(membership().homes, name.scope, name.key)
                                : std::string_view();
   }
-  bool arbitrates(const LockName& name) const noexcept { return home_of(name) == stored.name; }
+  bool arbitrates(const LockName& name) const { return home_of(name) == stored.name; }
 };
 
-// Reads all of it; its texts lie in the arena. ZF012 for a file of another format,
-// ZF019 where a value cannot be. A call that acts asks check_generation as well.
-bool read_home(Connection* connection, Arena* arena, Home* home, Failure* failure) noexcept;
+// It fails with ZF012 for a file of another format, and with ZF019 for impossible values. The
+// texts lie in the call's memory, or in an arena that a caller who reads repeatedly can clear.
+Home read_home(Call& call, Arena& texts);
+inline Home read_home(Call& call) { return read_home(call, call.memory()); }
 
-// For a file that has neither yet.
-bool insert_home(Connection* connection, const SealKey& seal_key, Failure* failure) noexcept;
+// A call that acts also checks that the file is no older than its connection knows.
+inline void check_generation(Call& call, const Home& home) {
+  check_generation(call, home.control.generation);
+}
 
-bool store_membership(Connection* connection, const Home& home, Failure* failure) noexcept;
-bool store_life(Connection* connection, const Home& home, Failure* failure) noexcept;
+// Gives a file its first rows of the home and the life.
+void insert_home(Call& call, const SealKey& seal_key);
 
-// Is it the life that goes on: this life of the machine, and this very file?
-bool is_current_life(Connection* connection, const Life& life, bool* current,
-                     Failure* failure) noexcept;
+void store_membership(Call& call, const Home& home);
+void store_life(Call& call, const Home& home);
 
-// Remembers on the connection what was committed, to know when the file falls behind it.
-void note_life(Connection* connection, const Life& life) noexcept;
+// Returns whether the life goes on, which it does in the same boot and the very same file. It fails
+// with ZF012 if either cannot be found out.
+bool is_current_life(Call& call, const Life& life);
 
-// What the next life would be.
-bool take_next_life(Connection* connection, Life* life, Failure* failure) noexcept;
+// Remembers on the connection what was committed, to notice a file that falls behind it. It does
+// nothing after a failure.
+void note_life(Call& call, const Life& life);
 
-// A new life, which no token of an earlier one outlives; flushed by who calls it, or a power cut
-// would bring the old one back. Who waits from before joins the queue again.
-bool begin_life(Connection* connection, Home* home, Failure* failure) noexcept;
+// Turns the life into the next one, without storing it.
+void take_next_life(Call& call, Life& life);
 
-// A value of fence_home_v1 or fence_life_v1, by the columns of Sql::read_home.
-bool take_home(sqlite3_stmt* row, int first, const SealKey& seal_key, StoredHome* home) noexcept;
-bool take_life(sqlite3_stmt* row, int first, const SealKey& seal_key, Life* life) noexcept;
+// Stores a new life, in which no earlier token counts and earlier waiters must join again. The
+// caller must flush it, or a power cut would bring the old one back.
+void begin_life(Call& call, Home& home);
+
+// These take the columns of fence_home_v1 or fence_life_v1, in the order of Sql::read_home. They
+// are false for an impossible value or a broken seal. Texts are borrowed from the row.
+bool take_home(const Row& row, int first, const SealKey& seal_key, StoredHome& home);
+bool take_life(const Row& row, int first, const SealKey& seal_key, Life& life);
+
+// The other stores of this folder share the following.
+
+// Returns a copy of a row's text that outlives the row. It is empty after a failure.
+std::string_view copy_text(Call& call, std::string_view text, Arena& memory);
+
+inline bool is_sound(const LockName& name) {
+  return check_name(name.scope) == NameFault::none && check_key(name.key) == NameFault::none;
+}
+
+// A row gets this in place of its seal before it is deleted. The DELETE triggers accept no other,
+// so that a plain DELETE is refused even if fence_guard_v1 has been replaced.
+inline Field empty_seal() { return blob({}); }
 
 namespace reasons {
 extern const Reason corrupt_delegations;

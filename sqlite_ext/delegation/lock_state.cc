@@ -4,183 +4,128 @@
 
 #include "core/base/argument.h"
 #include "sqlite_ext/base/json_text.h"
-#include "sqlite_ext/engine/arguments.h"
-#include "sqlite_ext/engine/clock.h"
-#include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/state/control_store.h"
 
 namespace fence {
 
-bool read_lock_name(Connection* connection, sqlite3_value** values, LockName* name,
-                    Failure* failure) noexcept {
-  return read_name(values[0], reasons::bad_scope, &name->scope, failure) &&
-         read_key(values[1], connection->key_digits, &name->key, failure);
-}
-
-bool read_holder(sqlite3_value* value, WriterHash* holder, Failure* failure) noexcept {
-  std::string_view text;
-  if (sqlite3_value_type(value) == SQLITE_TEXT &&
-      !read_bytes(value, reasons::bad_holder, &text, failure)) {
-    return false;
-  }
-  if (!parse_writer(text, holder)) {
-    failure->refuse(reasons::bad_holder);
-    return false;
-  }
-  return true;
-}
-
-void read_token(sqlite3_value* value, Holding* by) noexcept {
-  Failure unused;
-  std::string_view text;
-  by->sound = sqlite3_value_type(value) == SQLITE_TEXT &&
-              read_bytes(value, reasons::bad_token, &text, &unused) &&
-              parse_token(text, &by->token);
-}
-
-bool read_lease(sqlite3_value* value, int64_t* lease_ms, Failure* failure) noexcept {
-  if (!read_number(value, reasons::bad_delegation_ms, lease_ms, failure)) {
-    return false;
-  }
-  if (*lease_ms < least_delegation_ms || *lease_ms > most_delegation_ms) {
-    failure->refuse(reasons::bad_delegation_ms);
-    return false;
-  }
-  return true;
-}
-
-bool read_home_now(Connection* connection, Arena* arena, LockState* state,
-                   Failure* failure) noexcept {
-  Patience* patience = &state->moment.patience;
-  if (!read_home(connection, arena, &state->home, failure) ||
-      !is_current_life(connection, state->home.life, &state->life_goes_on, failure) ||
-      !read_setting(connection, "recall_grace", &patience->grace_ms, failure) ||
-      !read_setting(connection, "lease_skew", &patience->skew_ms, failure)) {
-    return false;
-  }
-  // Of a life that is over no token counts, although nothing has replaced it yet.
-  state->moment.reign = state->life_goes_on ? state->home.reign() : Reign();
-  state->moment.now_ms = boot_ms();
-  return true;
-}
-
-bool read_lock(Connection* connection, const LockName& name, LockState* state,
-               Failure* failure) noexcept {
-  bool unused = false;
-  if (!read_scope(connection, state->seal_key(), name.scope, &state->scope, &unused, failure) ||
-      !read_delegation(connection, state->seal_key(), name, &state->delegation, failure)) {
-    return false;
-  }
-  state->moment.effects = state->scope.effects;
-  return true;
-}
-
-bool check_versions(const Home& home, Failure* failure) noexcept {
-  const Reason* reason = judge_versions(home.membership());
-  if (reason != nullptr) {
-    failure->refuse(*reason);
-  }
-  return reason == nullptr;
-}
-
-bool check_home(const LockState& state, const LockName& name, const Requester& requester,
-                Failure* failure) noexcept {
-  const Membership& membership = state.home.membership();
-  const std::string_view home = state.home.home_of(name);
-  if (!check_versions(state.home, failure)) {
-    return false;
-  }
-  const Reason* reason = judge_request(membership, state.home.stored.name, home, requester);
-  if (reason == nullptr) {
-    return true;
-  }
-  Refusal refusal;
-  refusal.reason = reason;
-  refusal.ns = name.scope;
-  refusal.key = name.key;
-  refusal.number = membership.epoch;
-  refusal.of_delegation = true;
-  refusal.home = home == state.home.stored.name ? std::string_view() : home;
-  failure->refuse(refusal);
-  return false;
-}
-
-bool check_home(const LockState& state, const LockName& name, Failure* failure) noexcept {
-  LockState anywhere = state;
-  anywhere.home.stored.membership.any_node = true;
-  return check_home(anywhere, name, Requester(), failure);
-}
-
 namespace {
 
-// stored: nullptr where there is none.
-bool refuse_holder(const Reason& reason, const LockCall& call, const WriterHash* stored,
-                   const Token& token, Failure* failure) noexcept {
+Refusal refusal_about(const Reason& reason, const LockName& name) {
   Refusal refusal;
   refusal.reason = &reason;
-  refusal.ns = call.name.scope;
-  refusal.key = call.name.key;
+  refusal.ns = name.scope;
+  refusal.key = name.key;
   refusal.of_delegation = true;
-  refusal.asserted_writer = call.by.holder;
-  if (call.by.sound && call.by.token.epoch > 0) {
-    refusal.asserted_token = call.by.token;
+  return refusal;
+}
+
+// The holder is null if nothing is stored.
+void refuse_holder(Call& call, const Reason& reason, const LockCall& caller,
+                   const WriterHash* holder, const Token& token) {
+  Refusal refusal = refusal_about(reason, caller.name);
+  refusal.asserted_writer = caller.by.holder;
+  if (caller.by.sound && caller.by.token.epoch > 0) {
+    refusal.asserted_token = caller.by.token;
   }
-  if (stored != nullptr) {
-    refusal.stored_writer = *stored;
+  if (holder != nullptr) {
+    refusal.stored_writer = *holder;
   }
-  if (stored != nullptr && token.epoch > 0) {
+  if (holder != nullptr && token.epoch > 0) {
     refusal.stored_token = token;
   }
-  failure->refuse(refusal);
-  return false;
+  call.refuse(refusal);
 }
 
 }  // namespace
 
-bool refuse_lock(const Reason& reason, const LockState& state, const LockCall& call,
-                 Failure* failure) noexcept {
-  const Delegation& stored = state.delegation.state;
-  return refuse_holder(reason, call, stored.exists ? &stored.holder : nullptr, stored.token(),
-                       failure);
+Holding read_holding(SqlCall& call) {
+  Holding by;
+  by.holder = call.writer(2, reasons::bad_holder);
+  by.sound = parse_token(call.text(3), &by.token);
+  return by;
 }
 
-bool refuse_floor(const Reason& reason, const TokenFloor& floor, const LockCall& call,
-                  Failure* failure) noexcept {
-  return refuse_holder(reason, call, floor.exists ? &floor.holder : nullptr, floor.token, failure);
+int64_t read_delegation_ms(SqlCall& call, int argument) {
+  return call.bounded(argument, least_delegation_ms, most_delegation_ms,
+                      reasons::bad_delegation_ms);
 }
 
-void name_lock(const LockName& name, Failure* failure) noexcept {
-  if (failure->refusal().ns.empty()) {
-    failure->name_key(name.scope, name.key);
+int64_t read_membership_epoch(SqlCall& call, int argument) {
+  return call.bounded(argument, 1, INT64_MAX, reasons::bad_membership_epoch);
+}
+
+LockState read_home_now(Call& call, Arena& texts) {
+  LockState state{.home = read_home(call, texts)};
+  state.life_goes_on = is_current_life(call, state.home.life);
+  state.moment.patience.grace_ms = read_setting(call, "recall_grace");
+  state.moment.patience.skew_ms = read_setting(call, "lease_skew");
+  // No token of a life that is over counts, even before a new life has begun.
+  state.moment.reign = state.life_goes_on ? state.home.reign() : Reign();
+  state.moment.now_ms = boot_ms();
+  return state;
+}
+
+void read_lock(Call& call, const LockName& name, LockState& state) {
+  state.scope = read_scope(call, state.seal_key(), name.scope).value_or(StoredScope());
+  state.delegation = read_delegation(call, state.seal_key(), name);
+  state.moment.effects = state.scope.effects;
+}
+
+void check_versions(Call& call, const Home& home) { call.check(judge_versions(home.membership())); }
+
+void check_home(Call& call, const Home& home, const LockName& name, const Requester& requester) {
+  check_versions(call, home);
+  const std::string_view own = home.stored.name;
+  const std::string_view arbiter = home.home_of(name);
+  if (const Reason* reason = judge_request(home.membership(), own, arbiter, requester)) {
+    Refusal refusal = refusal_about(*reason, name);
+    refusal.number = home.membership().epoch;
+    refusal.home = arbiter == own ? std::string_view() : arbiter;
+    call.refuse(refusal);
   }
 }
 
-bool next_counter(LockState* state, int64_t* counter, Failure* failure) noexcept {
-  Life* life = &state->home.life;
-  if (life->counter == INT64_MAX) {
-    failure->refuse(reasons::corrupt_delegations);
-    return false;
-  }
-  *counter = life->counter + 1;
-  const Reason* reason = judge_counter(*counter, state->delegation.state, 0, state->moment);
-  if (reason != nullptr) {
-    failure->refuse(*reason);
-    return false;
-  }
-  life->counter = *counter;
-  return true;
+void check_home(Call& call, const Home& home, const LockName& name) {
+  Home for_any_node = home;
+  for_any_node.stored.membership.any_node = true;
+  check_home(call, for_any_node, name, Requester());
 }
 
-bool store_lock(Connection* connection, const LockName& name, const LockState& state, bool there,
-                Failure* failure) noexcept {
-  return store_life(connection, state.home, failure) &&
-         store_delegation(connection, state.seal_key(), name, state.delegation, there, failure);
+void check_holder(Call& call, const Reason* verdict, const LockCall& caller,
+                  const Delegation& stored) {
+  if (verdict != nullptr) {
+    refuse_holder(call, *verdict, caller, stored.exists ? &stored.holder : nullptr, stored.token());
+  }
 }
 
-void answer_grant(sqlite3_context* context, const LockState& state,
-                  const GrantReceipt& answer) noexcept {
+void check_holder(Call& call, const Reason* verdict, const LockCall& caller,
+                  const TokenFloor& floor) {
+  if (verdict != nullptr) {
+    refuse_holder(call, *verdict, caller, floor.exists ? &floor.holder : nullptr, floor.token);
+  }
+}
+
+int64_t next_counter(Call& call, LockState& state) {
+  int64_t& counter = state.home.life.counter;
+  if (counter == INT64_MAX) {
+    call.refuse(reasons::corrupt_delegations);
+    return 0;
+  }
+  ++counter;
+  call.check(judge_counter(counter, state.delegation.state, 0, state.moment));
+  return counter;
+}
+
+void store_longest(Call& call, std::string_view scope, int64_t lease_ms, LockState& state) {
+  state.scope.note_lease(lease_ms, state.home.life.incarnation);
+  store_scope(call, state.seal_key(), scope, state.scope, true);
+}
+
+void answer_grant(SqlCall& call, const LockState& state, const GrantReceipt& answer) {
+  if (!call.ok()) {
+    return;
+  }
   const int64_t end_ms = std::min(answer.deadline_ms, end_of(state.delegation.state, state.moment));
-  JsonResult json(context);
+  JsonResult json(call.context());
   put_grant(answer.token, end_ms - state.moment.now_ms, answer.recovery, state.home.stored.name,
             &json);
   json.finish();

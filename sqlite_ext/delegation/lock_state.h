@@ -1,106 +1,79 @@
-// What a call about one record lock works with: the home as it is, the newest delegation of the
-// key, and what time it is.
+// What a call about one record lock works with: its arguments, the home, the key's newest
+// delegation, and the time.
 #ifndef FENCE_SQLITE_EXT_LOCK_STATE_H
 #define FENCE_SQLITE_EXT_LOCK_STATE_H
 
 #include "sqlite_ext/delegation/delegation_store.h"
-#include "sqlite_ext/delegation/home_store.h"
+#include "sqlite_ext/engine/sql_call.h"
 #include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
 
-// Who calls: by a token where he has one.
+// Who calls about which lock. A grant has no token yet.
 struct LockCall {
   LockName name;
   Holding by;
 };
 
-// (scope, key, holder[, token]), the first arguments of most calls.
-bool read_lock_name(Connection* connection, sqlite3_value** values, LockName* name,
-                    Failure* failure) noexcept;
-bool read_holder(sqlite3_value* value, WriterHash* holder, Failure* failure) noexcept;
-// Text that is no token at all is not refused here: nobody holds anything by it.
-void read_token(sqlite3_value* value, Holding* by) noexcept;
-bool read_lease(sqlite3_value* value, int64_t* lease_ms, Failure* failure) noexcept;
+// Returns the holder of a stored delegation, with its newest token.
+inline LockCall holder_of(const NamedDelegation& one) {
+  return {one.name, {one.stored.state.holder, one.stored.state.token()}};
+}
+
+// Reads the holder and the token that follow (scope, key). A text that is no token is not refused
+// here, because it simply holds nothing.
+Holding read_holding(SqlCall& call);
+int64_t read_delegation_ms(SqlCall& call, int argument);
+int64_t read_membership_epoch(SqlCall& call, int argument);
+
+// Fails with ZF012 if a transaction is open. A caller that froze in it would block the key for
+// ever.
+inline void check_no_transaction(Call& call) { check_alone(call, reasons::grant_in_transaction); }
 
 struct LockState {
   Home home;
-  bool life_goes_on = false;  // else the home has to begin a new one before it grants
-  StoredScope scope;
-  StoredDelegation delegation;
-  Moment moment;
+  bool life_goes_on = false;  // Otherwise the home must begin a new life before it grants.
+  StoredScope scope = {};
+  StoredDelegation delegation = {};
+  Moment moment = {};
 
-  const SealKey& seal_key() const noexcept { return home.control.seal_key; }
+  const SealKey& seal_key() const { return home.control.seal_key; }
 };
 
-// The home alone, with its settings. Its texts lie in the arena, which must outlive the failure.
-bool read_home_now(Connection* connection, Arena* arena, LockState* state,
-                   Failure* failure) noexcept;
-// And what is stored of the key.
-bool read_lock(Connection* connection, const LockName& name, LockState* state,
-               Failure* failure) noexcept;
+// Returns the home, its settings and the time. The texts lie where read_home puts them.
+LockState read_home_now(Call& call, Arena& texts);
+inline LockState read_home_now(Call& call) { return read_home_now(call, call.memory()); }
+// Adds what is stored of the key and its scope.
+void read_lock(Call& call, const LockName& name, LockState& state);
 
-// Does this build hash and lock as the membership says? ZF012.
-bool check_versions(const Home& home, Failure* failure) noexcept;
+// Fails with ZF012 unless this build hashes and locks as the membership says.
+void check_versions(Call& call, const Home& home);
 
-// May this home arbitrate the key for the requester? ZF012, ZF014, ZF015, ZF018.
-bool check_home(const LockState& state, const LockName& name, const Requester& requester,
-                Failure* failure) noexcept;
-// The same for who has a delegation already, and need not say where he is.
-bool check_home(const LockState& state, const LockName& name, Failure* failure) noexcept;
+// Fails with ZF012, ZF014, ZF015 or ZF018 unless this home may arbitrate the key for the requester.
+void check_home(Call& call, const Home& home, const LockName& name, const Requester& requester);
+// The same for a caller that has a delegation already, and need not name its node.
+void check_home(Call& call, const Home& home, const LockName& name);
 
-// Refuses with what is known of both sides. Always false.
-bool refuse_lock(const Reason& reason, const LockState& state, const LockCall& call,
-                 Failure* failure) noexcept;
-
+// Takes a verdict of core/. A refusal names the holders and tokens of both sides.
+void check_holder(Call& call, const Reason* verdict, const LockCall& caller,
+                  const Delegation& stored);
 // The same for a key whose home is another database.
-bool refuse_floor(const Reason& reason, const TokenFloor& floor, const LockCall& call,
-                  Failure* failure) noexcept;
+void check_holder(Call& call, const Reason* verdict, const LockCall& caller,
+                  const TokenFloor& floor);
 
-// Adds the names to a refusal that was made without them.
-void name_lock(const LockName& name, Failure* failure) noexcept;
+// Returns the next number that this home gives out, and the caller then stores its life. It fails
+// with ZF019 if the counter was set back.
+int64_t next_counter(Call& call, LockState& state);
 
-// The next number that this home gives out; the caller stores its life. ZF019 where it was set
-// back.
-bool next_counter(LockState* state, int64_t* counter, Failure* failure) noexcept;
-
-// Stores the delegation with what was counted.
-bool store_lock(Connection* connection, const LockName& name, const LockState& state, bool there,
-                Failure* failure) noexcept;
-
-// {"token":…,"remaining_ms":…,"recovery":…,"home":…}
-void answer_grant(sqlite3_context* context, const LockState& state,
-                  const GrantReceipt& answer) noexcept;
-
-// The transactions of calls about record locks. Their effect may end with the machine, so in WAL
-// mode they are not flushed, but for what a later life of the home must know.
-
-// ZF012 where a transaction is open: frozen in there, the caller would hold up the key for ever.
-inline bool check_no_transaction(Connection* connection, Failure* failure) noexcept {
-  return check_alone(connection, failure, reasons::grant_in_transaction);
-}
-
-// Is a longer lease to be given in the scope than any before it, which a new life waits out?
-inline bool is_longest(const StoredScope& scope, int64_t lease_ms) noexcept {
+// Whether the lease is the longest so far of those that a new life must wait out. Writes about
+// record locks are usually not flushed, because they end with the machine, but this one must be.
+inline bool is_longest(const StoredScope& scope, int64_t lease_ms) {
   return scope.effects == Effects::external && lease_ms > scope.longest_ms;
 }
+void store_longest(Call& call, std::string_view scope, int64_t lease_ms, LockState& state);
 
-// Runs write(Failure*) quickly; where that finds needs_flush(), once more and flushed. write is
-// told by *flushed which it is.
-template <typename Write>
-bool run_lease(Connection* connection, bool* flushed, const bool* needs_flush, Write write,
-               Failure* failure) noexcept {
-  const auto run = [&](WriteProgress*, Failure* refused) { return write(refused); };
-  *flushed = false;
-  if (run_quickly(connection, run, failure)) {
-    return true;
-  }
-  if (!*needs_flush || failure->failed()) {
-    return false;
-  }
-  *flushed = true;
-  return run_alone(connection, run, failure);
-}
+// Sets the result to {"token":…,"remaining_ms":…,"recovery":…,"home":…}.
+void answer_grant(SqlCall& call, const LockState& state, const GrantReceipt& answer);
 
 }  // namespace fence
 

@@ -1,326 +1,143 @@
-// Who arbitrates record locks: membership_install, membership_stage, membership_activate,
-// membership_current, home_set_name, home_of.
-#include <algorithm>
-
+// The calls that say who arbitrates record locks: membership_install, membership_stage,
+// membership_activate, membership_current, home_set_name and home_of.
 #include "core/base/argument.h"
 #include "core/base/failpoint.h"
 #include "sqlite_ext/base/json_text.h"
 #include "sqlite_ext/delegation/lock_state.h"
-#include "sqlite_ext/engine/arguments.h"
-#include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/engine/json_argument.h"
-#include "sqlite_ext/txn/write_scope.h"
+#include "sqlite_ext/txn/function.h"
 
 namespace fence {
 
 namespace {
 
-bool refuse(const Reason& reason, int64_t number, Failure* failure) noexcept {
-  failure->refuse(reason, number);
-  return false;
-}
-
-bool read_epoch(sqlite3_value* value, int64_t* epoch, Failure* failure) noexcept {
-  return read_number(value, reasons::bad_membership_epoch, epoch, failure) &&
-         (*epoch >= 1 || refuse(reasons::bad_membership_epoch, 0, failure));
-}
-
-// A JSON array of names.
-bool read_names(Connection* connection, sqlite3_value* value, const ListRule& rule, Arena* arena,
-                NameList* names, Failure* failure) noexcept {
-  TextList list;
-  if (!read_list(connection, value, rule, take_name, arena, &list, failure)) {
-    return false;
-  }
-  auto* packed = static_cast<char*>(arena->allocate(packed_room(list.count) + 1));
-  if (packed == nullptr) {
-    failure->out_of_memory();
-    return false;
-  }
-  *names = pack_names(list.items, list.count, packed);
-  return true;
+// Reads a JSON array of names.
+NameList read_names(SqlCall& call, int argument, const ListRule& rule) {
+  const std::span names = read_list<std::string_view>(call, argument, rule, take_name);
+  const int count = static_cast<int>(names.size());
+  const std::span<char> packed = call.make<char>(packed_room(count) + 1);
+  return call.ok() ? pack_names(names.data(), count, packed.data()) : NameList();
 }
 
 // (epoch, homes[, participants])
-bool read_membership(Connection* connection, int count, sqlite3_value** values, Arena* arena,
-                     Membership* wanted, Failure* failure) noexcept {
-  wanted->any_node = count < 3 || sqlite3_value_type(values[2]) == SQLITE_NULL;
-  return read_epoch(values[0], &wanted->epoch, failure) &&
-         read_names(connection, values[1], lists::homes, arena, &wanted->homes, failure) &&
-         (wanted->any_node || read_names(connection, values[2], lists::participants, arena,
-                                         &wanted->participants, failure));
+Membership read_membership(SqlCall& call) {
+  Membership wanted;
+  wanted.epoch = read_membership_epoch(call, 0);
+  wanted.homes = read_names(call, 1, lists::homes);
+  wanted.any_node = call.is_null(2);
+  if (!wanted.any_node) {
+    wanted.participants = read_names(call, 2, lists::participants);
+  }
+  return wanted;
 }
 
-void answer_membership(sqlite3_context* context, const StoredHome& home) noexcept {
-  JsonResult json(context);
-  put_membership(home.membership, home.name, &json);
-  json.finish();
+void answer_membership(SqlCall& call, const StoredHome& home) {
+  if (call.ok()) {
+    JsonResult json(call.context());
+    put_membership(home.membership, home.name, &json);
+    json.finish();
+  }
 }
 
-// Runs act(Home*, bool* changed, Failure*) under the lock, in a flushed transaction of its own, and
-// stores what it has changed.
-template <typename Act>
-bool change_home(Connection* connection, Arena* arena, Home* home, Act act,
-                 Failure* failure) noexcept {
-  const auto write = [&](WriteProgress*, Failure* refused) {
-    bool changed = false;
-    if (!read_home(connection, arena, home, refused) ||
-        !check_generation(connection, home->control.generation, refused) ||
-        !act(home, &changed, refused)) {
-      return false;
+// Runs `change` under the lock, in a flushed transaction of its own. It returns whether it has
+// changed the home, which is then stored. The call's result is the membership.
+void change_home(SqlCall& call, FunctionRef<bool(StoredHome&)> change) {
+  Home home;
+  run_alone(call, [&] {
+    home = read_home(call);
+    check_generation(call, home);
+    const bool has_changed = call.ok() && change(home.stored);
+    if (!call.ok()) {
+      return;
     }
     FENCE_FAILPOINT("membership.before_store");
-    // Others may have granted the keys that come to this home: of them it knows nothing.
-    home->life.clean = home->life.clean && !changed;
-    return !changed ||
-           (store_membership(connection, *home, refused) && store_life(connection, *home, refused));
-  };
-  return run_alone(connection, write, failure);
+    if (has_changed) {
+      // Other homes may have granted the keys that now come here, and this one knows nothing of it.
+      home.life.clean = false;
+      store_membership(call, home);
+      store_life(call, home);
+    }
+  });
+  answer_membership(call, home.stored);
 }
 
-// What both have; a list of any is the other's.
-bool narrow(const Membership& wanted, Arena* arena, Membership* stored, Failure* failure) noexcept {
-  char* homes = static_cast<char*>(arena->allocate(stored->homes.packed().size() + 1));
-  char* nodes = static_cast<char*>(arena->allocate(stored->participants.packed().size() + 1));
-  if (homes == nullptr || nodes == nullptr) {
-    failure->out_of_memory();
-    return false;
+// Keeps the names that both have.
+void narrow(Call& call, const Membership& wanted, Membership& stored) {
+  const std::span<char> homes = call.make<char>(stored.homes.packed().size() + 1);
+  const std::span<char> nodes = call.make<char>(stored.participants.packed().size() + 1);
+  if (call.ok()) {
+    stored = common_membership(stored, wanted, homes.data(), nodes.data());
   }
-  *stored = common_membership(*stored, wanted, homes, nodes);
-  return true;
 }
 
-using Judge = MembershipVerdict(const Membership&, const Membership&) noexcept;
+using MembershipRule = MembershipVerdict(const Membership& stored, const Membership& wanted);
 
-void take_membership(sqlite3_context* context, int count, sqlite3_value** values, Judge* judge,
-                     bool active) noexcept {
-  Connection* connection = connection_of(context);
-  Arena arena;
-  Membership wanted;
-  Home home;
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  const auto act = [&](Home* now, bool* changed, Failure* refused) {
-    Membership* stored = &now->stored.membership;
-    const MembershipVerdict verdict = judge(*stored, wanted);
+void take_membership(SqlCall& call, MembershipRule* judge, bool activates) {
+  const Membership wanted = read_membership(call);
+  change_home(call, [&](StoredHome& home) {
+    Membership& stored = home.membership;
+    const MembershipVerdict verdict = judge(stored, wanted);
     switch (verdict.action) {
       case MembershipVerdict::Action::refuse:
-        return refuse(*verdict.refusal, stored->epoch, refused);
+        call.refuse(*verdict.refusal, stored.epoch);
+        return false;
       case MembershipVerdict::Action::nothing:
-        return true;
+        return false;
       case MembershipVerdict::Action::narrow:
-        *changed = true;
-        return narrow(wanted, &arena, stored, refused);
+        narrow(call, wanted, stored);
+        break;
       case MembershipVerdict::Action::replace:
+        stored = wanted;
+        stored.active = activates;
         break;
     }
-    *changed = true;
-    *stored = wanted;
-    stored->active = active;
     return true;
-  };
-  if (!scope.entered() || !read_membership(connection, count, values, &arena, &wanted, &failure) ||
-      !change_home(connection, &arena, &home, act, &failure)) {
-    failure.raise(context);
-    return;
-  }
-  answer_membership(context, home.stored);
+  });
 }
 
 }  // namespace
 
-void membership_install(sqlite3_context* context, int count, sqlite3_value** values) {
-  take_membership(context, count, values, judge_install, true);
-}
+FENCE_FUNCTION(membership_install) { take_membership(call, judge_install, true); }
 
-void membership_stage(sqlite3_context* context, int count, sqlite3_value** values) {
-  take_membership(context, count, values, judge_stage, false);
-}
+FENCE_FUNCTION(membership_stage) { take_membership(call, judge_stage, false); }
 
 // (epoch[, digest])
-void membership_activate(sqlite3_context* context, int count, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  Arena arena;
-  Home home;
-  int64_t epoch = 0;
-  std::string_view digest;
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  const auto act = [&](Home* now, bool* changed, Failure* refused) {
-    Membership* stored = &now->stored.membership;
-    const Reason* reason = judge_activate(*stored, epoch, digest);
-    if (reason != nullptr) {
-      return refuse(*reason, stored->epoch, refused);
-    }
-    *changed = !stored->active;
-    stored->active = true;
-    return true;
-  };
-  const bool compared = count > 1 && sqlite3_value_type(values[1]) != SQLITE_NULL;
-  if (!scope.entered() || !read_epoch(values[0], &epoch, &failure) ||
-      (compared && !read_name(values[1], reasons::bad_digest, &digest, &failure)) ||
-      !change_home(connection, &arena, &home, act, &failure)) {
-    failure.raise(context);
-    return;
-  }
-  answer_membership(context, home.stored);
+FENCE_FUNCTION(membership_activate) {
+  const int64_t epoch = read_membership_epoch(call, 0);
+  const std::string_view digest = call.is_null(1) ? "" : call.name(1, reasons::bad_digest);
+  change_home(call, [&](StoredHome& home) {
+    Membership& stored = home.membership;
+    call.check(judge_activate(stored, epoch, digest), stored.epoch);
+    return !std::exchange(stored.active, true);
+  });
 }
 
-// (name). Under another name the keys are others': only a higher epoch says whose, or two databases
-// that swap their names would both grant one key.
-void home_set_name(sqlite3_context* context, int, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  Arena arena;
-  Home home;
-  std::string_view name;
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  const auto act = [&](Home* now, bool* changed, Failure*) {
-    *changed = now->stored.name != name;
-    if (*changed) {
-      now->stored.name = name;
-      now->stored.membership.homes = NameList();
-      now->stored.membership.active = false;
-    }
-    return true;
-  };
-  if (!scope.entered() || !read_name(values[0], reasons::bad_home_name, &name, &failure) ||
-      !change_home(connection, &arena, &home, act, &failure)) {
-    failure.raise(context);
-    return;
-  }
-  answer_membership(context, home.stored);
-}
-
-void membership_current(sqlite3_context* context, int, sqlite3_value**) {
-  Connection* connection = connection_of(context);
-  Arena arena;
-  Home home;
-  Failure failure;
-  const CallScope scope(connection, &failure, WhenDoomed::answered, Intent::asks);
-  if (!scope.entered() || !read_home(connection, &arena, &home, &failure)) {
-    failure.raise(context);
-    return;
-  }
-  answer_membership(context, home.stored);
-}
-
-// (scope, key)
-void home_of_key(sqlite3_context* context, int, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  Arena arena;
-  Home home;
-  LockName name;
-  Failure failure;
-  const CallScope scope(connection, &failure, WhenDoomed::answered, Intent::asks);
-  if (!scope.entered() || !read_lock_name(connection, values, &name, &failure) ||
-      !read_home(connection, &arena, &home, &failure) || !check_versions(home, &failure)) {
-    failure.raise(context);
-    return;
-  }
-  const std::string_view found = home.home_of(name);
-  if (!found.empty()) {
-    sqlite3_result_text(context, found.data(), static_cast<int>(found.size()), SQLITE_TRANSIENT);
-  }
-}
-
-// membership_drain_status(): may this database be taken away, or what is still to be waited for?
-
-namespace {
-
-// What earlier lives have granted for scopes whose effects are external, and nobody knows any more.
-bool read_quarantine(Connection* connection, const LockState& state, int64_t* left_ms,
-                     Failure* failure) noexcept {
-  Use use(connection, Sql::external_scopes);
-  const Life& life = state.home.life;
-  while (use.step()) {
-    StoredScope scope;
-    const auto* name = reinterpret_cast<const char*>(sqlite3_column_text(use.get(), 5));
-    const auto size = static_cast<size_t>(sqlite3_column_bytes(use.get(), 5));
-    if (name == nullptr || !take_scope(use.get(), state.seal_key(), {name, size}, &scope)) {
-      failure->refuse(reasons::corrupt_delegations);
+// (name). Under another name the database would be the home of other keys. Only a higher epoch may
+// say which, or two databases that swap their names would both grant one key.
+FENCE_FUNCTION(home_set_name) {
+  const std::string_view name = call.name(0, reasons::bad_home_name);
+  change_home(call, [&](StoredHome& home) {
+    if (home.name == name) {
       return false;
     }
-    const int64_t longest_ms = scope.longest_before(life.incarnation);
-    *left_ms = std::max(*left_ms, quarantine_left(life.began_ms, longest_ms, state.moment));
-  }
-  if (use.rc() != SQLITE_OK) {
-    failure->pass_on(connection->db, use.rc());
-  }
-  return use.rc() == SQLITE_OK;
+    home.name = name;
+    home.membership.homes = NameList();
+    home.membership.active = false;
+    return true;
+  });
 }
 
-// Its quarantine passes from its begin on, and where no membership is in force no grant begins it.
-bool begin_life_now(Connection* connection, Arena* arena, LockState* state) noexcept {
-  Failure unused;
-  const auto write = [&](WriteProgress*, Failure* refused) {
-    return read_home_now(connection, arena, state, refused) &&
-           (state->life_goes_on || begin_life(connection, &state->home, refused));
-  };
-  return !in_transaction(connection->db) && run_alone(connection, write, &unused);
+FENCE_FUNCTION(membership_current, .answers_when_doomed = true, .only_asks = true) {
+  answer_membership(call, read_home(call).stored);
 }
 
-// The home as it is, in a life that goes on: where that cannot be stored, as if it began now.
-bool read_living_home(Connection* connection, Arena* arena, LockState* state,
-                      Failure* failure) noexcept {
-  if (!read_home_now(connection, arena, state, failure)) {
-    return false;
-  }
-  return state->life_goes_on ||
-         (state->home.life.incarnation > 0 && begin_life_now(connection, arena, state)) ||
-         (read_home_now(connection, arena, state, failure) &&
-          take_next_life(connection, &state->home.life, failure));
-}
-
-// Each holder with what he has, side by side in the list.
-bool add_holders(const NamedDelegation* first, const Moment& moment, Arena* arena, Drain* drain,
-                 Failure* failure) noexcept {
-  size_t most = 1;
-  for (const NamedDelegation* one = first; one != nullptr; one = one->next) {
-    ++most;
-  }
-  drain->holders = arena->make<Outstanding>(most);
-  if (drain->holders == nullptr) {
-    failure->out_of_memory();
-    return false;
-  }
-  for (const NamedDelegation* one = first; one != nullptr;) {
-    Outstanding his{one->stored.state.holder};
-    for (; one != nullptr && one->stored.state.holder == his.holder; one = one->next) {
-      const int64_t left_ms = left_outside(one->stored.state, moment);
-      if (left_ms > 0) {
-        his.add(left_ms);
-      }
-    }
-    if (his.count > 0) {
-      drain->holders[drain->holder_count++] = his;
-    }
-  }
-  return true;
-}
-
-}  // namespace
-
-void membership_drain_status(sqlite3_context* context, int, sqlite3_value**) {
-  Connection* connection = connection_of(context);
-  Arena arena;
-  LockState state;
-  NamedDelegation* first = nullptr;
-  Drain drain;
-  Failure failure;
-  const CallScope scope(connection, &failure, WhenDoomed::answered, Intent::asks);
-  if (!scope.entered() || !read_living_home(connection, &arena, &state, &failure) ||
-      !read_quarantine(connection, state, &drain.quarantine_ms, &failure) ||
-      !read_outstanding(connection, state.home, state.moment.now_ms - state.moment.patience.skew_ms,
-                        &arena, &first, &failure) ||
-      !add_holders(first, state.moment, &arena, &drain, &failure)) {
-    failure.raise(context);
-    return;
-  }
-  JsonResult json(context);
-  put_drain_status(state.home.membership(), state.home.stored.name, drain, &json);
-  json.finish();
+// (scope, key): the name of the key's home, or NULL if it has none.
+FENCE_FUNCTION(home_of_key, .answers_when_doomed = true, .only_asks = true) {
+  KeyDigits digits;
+  const LockName name{call.name(0, reasons::bad_scope), call.key_or_number(1, digits)};
+  const Home home = read_home(call);
+  check_versions(call, home);
+  call.result(text_or_null(home.home_of(name)));
 }
 
 }  // namespace fence

@@ -1,12 +1,14 @@
 #include "sqlite_ext/delegation/receipt_store.h"
 
-#include "sqlite_ext/base/row.h"
-#include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/file_format.h"
+#include "sqlite_ext/delegation/home_store.h"
+#include "sqlite_ext/engine/query.h"
 
 namespace fence {
 
 namespace {
+
+// A grant deletes more receipts than it adds, so that a backlog shrinks.
+constexpr int deletes_per_store = 2;
 
 enum Column : int {
   col_counter,
@@ -18,90 +20,54 @@ enum Column : int {
   col_seal,
 };
 
-// More than a grant adds, so that a backlog shrinks.
-constexpr int deletes_per_store = 2;
-
-// Leaves *receipt as it is if the statement has no row.
-bool take_receipt(Connection* connection, Use* use, const SealKey& seal_key, GrantReceipt* receipt,
-                  Failure* failure) noexcept {
-  if (!use->step()) {
-    if (use->rc() != SQLITE_OK) {
-      refuse_unreadable(connection, use->rc(), failure);
-    }
-    return use->rc() == SQLITE_OK;
+// Returns zeros if there is no row. The numbers are taken whatever their types, so that a damaged
+// receipt can still be deleted.
+GrantReceipt first_receipt(Query&& row, const SealKey& seal_key) {
+  if (!row.next()) {
+    return {};
   }
-  const auto number = [&](Column column) { return sqlite3_column_int64(use->get(), column); };
-  *receipt = {{number(col_epoch), number(col_incarnation), number(col_counter)},
-              number(col_deadline_ms),
-              number(col_recovery) != 0};
+  GrantReceipt receipt{
+      .token = {row.integer(col_epoch), row.integer(col_incarnation), row.integer(col_counter)},
+      .deadline_ms = row.integer(col_deadline_ms),
+      .recovery = row.is_true(col_recovery)};
   RequestMark mark{};
   Seal seal{};
-  if (!read_16_bytes(use->get(), col_mark, mark.bytes) ||
-      !read_16_bytes(use->get(), col_seal, seal.bytes) ||
-      seal != seal_receipt(seal_key, mark, *receipt)) {
-    receipt->deadline_ms = 0;
+  if (!read_column(row, col_mark, mark) || !read_column(row, col_seal, seal) ||
+      seal != seal_receipt(seal_key, mark, receipt)) {
+    receipt.deadline_ms = 0;
   }
-  return true;
+  return receipt;
 }
 
-bool write_receipt(Connection* connection, Sql sql, const RequestMark& mark,
-                   const GrantReceipt& receipt, const Field& seal, Failure* failure) noexcept {
-  Row row;
-  row.kind = "request";
-  row.add(integer_field(receipt.token.counter));
-  row.add(blob_field(mark.bytes, sizeof mark.bytes));
-  row.add(integer_field(receipt.token.epoch));
-  row.add(integer_field(receipt.token.incarnation));
-  row.add(integer_field(receipt.deadline_ms));
-  row.add(integer_field(receipt.recovery ? 1 : 0));
-  row.add(seal);
-  return write_row(connection, sql, row, failure);
+void write_receipt(Call& call, Sql sql, const RequestMark& mark, const GrantReceipt& receipt,
+                   const Field& seal) {
+  const Token& token = receipt.token;
+  write_row(call, sql, "request",
+            {token.counter, mark, token.epoch, token.incarnation, receipt.deadline_ms,
+             receipt.recovery, seal});
 }
 
-bool delete_expired(Connection* connection, const SealKey& seal_key, const Moment& moment,
-                    Failure* failure) noexcept {
+void delete_expired(Call& call, const SealKey& seal_key, const Moment& moment) {
   for (int i = 0; i < deletes_per_store; ++i) {
-    GrantReceipt oldest;
-    {
-      Use use(connection, Sql::oldest_receipt);
-      if (!take_receipt(connection, &use, seal_key, &oldest, failure)) {
-        return false;
-      }
-    }
+    const GrantReceipt oldest = first_receipt(Query(call, Sql::oldest_receipt), seal_key);
     if (oldest.token.counter == 0 || is_valid(oldest, moment)) {
-      break;
+      return;
     }
-    Row row;
-    row.kind = "request gone";
-    row.add(integer_field(oldest.token.counter));
-    // The DELETE trigger accepts only a row with an empty seal, so that a plain DELETE is refused
-    // even if fence_guard_v1 has been replaced.
-    if (!write_receipt(connection, Sql::update_receipt, {}, oldest, blob_field("", 0), failure) ||
-        !write_row(connection, Sql::delete_receipt, row, failure)) {
-      return false;
-    }
+    write_receipt(call, Sql::update_receipt, {}, oldest, empty_seal());
+    write_row(call, Sql::delete_receipt, "request gone", {oldest.token.counter});
   }
-  return true;
 }
 
 }  // namespace
 
-bool read_receipt(Connection* connection, const SealKey& seal_key, const RequestMark& mark,
-                  GrantReceipt* receipt, Failure* failure) noexcept {
-  *receipt = GrantReceipt();
-  Use use(connection, Sql::read_receipt);
-  if (use.ready()) {
-    bind_field(use.get(), 1, blob_field(mark.bytes, sizeof mark.bytes));
-  }
-  return take_receipt(connection, &use, seal_key, receipt, failure);
+GrantReceipt read_receipt(Call& call, const SealKey& seal_key, const RequestMark& mark) {
+  return first_receipt(Query(call, Sql::read_receipt, {mark}), seal_key);
 }
 
-bool store_receipt(Connection* connection, const SealKey& seal_key, const RequestMark& mark,
-                   const GrantReceipt& receipt, const Moment& moment, Failure* failure) noexcept {
-  const Seal seal = seal_receipt(seal_key, mark, receipt);
-  return delete_expired(connection, seal_key, moment, failure) &&
-         write_receipt(connection, Sql::insert_receipt, mark, receipt,
-                       blob_field(seal.bytes, sizeof seal.bytes), failure);
+void store_receipt(Call& call, const SealKey& seal_key, const RequestMark& mark,
+                   const GrantReceipt& receipt, const Moment& moment) {
+  delete_expired(call, seal_key, moment);
+  write_receipt(call, Sql::insert_receipt, mark, receipt, seal_receipt(seal_key, mark, receipt));
 }
 
 }  // namespace fence

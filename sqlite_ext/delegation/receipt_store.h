@@ -1,20 +1,18 @@
-// fence_request_v1: the answers to grants that had a request_id.
+// fence_request_v1 has the answers to grants that had a request_id.
 #ifndef FENCE_SQLITE_EXT_RECEIPT_STORE_H
 #define FENCE_SQLITE_EXT_RECEIPT_STORE_H
 
 #include "core/delegation/delegation.h"
-#include "sqlite_ext/base/seal.h"
-#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/call.h"
 
 namespace fence {
 
-// The newest receipt with that mark. One whose seal is broken counts as expired.
-bool read_receipt(Connection* connection, const SealKey& seal_key, const RequestMark& mark,
-                  GrantReceipt* receipt, Failure* failure) noexcept;
+// Returns the newest receipt with that mark, or zeros. One whose seal is broken counts as expired.
+GrantReceipt read_receipt(Call& call, const SealKey& seal_key, const RequestMark& mark);
 
-// Also deletes the oldest receipts, if they have expired.
-bool store_receipt(Connection* connection, const SealKey& seal_key, const RequestMark& mark,
-                   const GrantReceipt& receipt, const Moment& moment, Failure* failure) noexcept;
+// It also deletes the oldest receipts, if they have expired.
+void store_receipt(Call& call, const SealKey& seal_key, const RequestMark& mark,
+                   const GrantReceipt& receipt, const Moment& moment);
 
 }  // namespace fence
 

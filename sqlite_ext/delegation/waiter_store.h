@@ -1,77 +1,50 @@
-// fence_waiter_v1: who waits for a record lock or a lease, in the order of arrival.
+// fence_waiter_v1 says who waits for a record lock or a lease, in the order of arrival. A reader
+// fails with ZF019 if a row was changed outside Fence.
 #ifndef FENCE_SQLITE_EXT_WAITER_STORE_H
 #define FENCE_SQLITE_EXT_WAITER_STORE_H
 
-#include "sqlite_ext/base/row.h"
+#include "sqlite_ext/base/function_ref.h"
 #include "sqlite_ext/delegation/home_store.h"
-#include "sqlite_ext/engine/clock.h"
-#include "sqlite_ext/engine/file_format.h"
-#include "sqlite_ext/engine/statements.h"
 
 namespace fence {
 
-// The queue of a key, as the waiter with a number sees it; 0: who does not wait. free_from_ms:
-// since when the lock is known to be free (see LockWatch); 0: no matter, where a mistake does no
-// harm.
+// Calls `visit` for all that wait for a record lock or a lease of this name, in their order, until
+// it returns false or the call has failed.
+void for_each_waiter(Call& call, const SealKey& seal_key, const LockName& name,
+                     FunctionRef<bool(const Waiter&)> visit);
+
+// Returns whether the place still counts. The write lock is known to have been free since
+// free_from_ms (see LockWatch). Pass 0 for that if a mistake does no harm.
+bool is_waiting(const Waiter& waiter, int64_t now_ms, int64_t free_from_ms);
+
+// The queue for a record lock, as one caller sees it.
 struct Queue {
-  int64_t others = 0;  // that wait
-  int64_t ahead = 0;   // of these, before oneself
-  WriterHash first{};  // who comes first of the others
+  int64_t others = 0;  // So many others wait.
+  int64_t ahead = 0;   // So many of them come before the caller.
+  WriterHash first{};  // This is the first of the others.
   bool own_there = false;
   Waiter own;
 };
-bool read_queue(Connection* connection, const SealKey& seal_key, const LockName& name,
-                int64_t own_seq, int64_t now_ms, int64_t free_from_ms, Queue* queue,
-                Failure* failure) noexcept;
+// A caller that has no place passes 0 as own_seq.
+Queue read_queue(Call& call, const SealKey& seal_key, const LockName& name, int64_t own_seq,
+                 int64_t now_ms, int64_t free_from_ms);
 
-// Whether the place counts; see Queue.
-bool is_waiting(const Waiter& waiter, int64_t now_ms, int64_t free_from_ms) noexcept;
+// Puts a waiter at the end, and forgets a few whose process was killed.
+void join_queue(Call& call, const SealKey& seal_key, const LockName& name, const Waiter& waiter,
+                int64_t now_ms);
+void update_waiter(Call& call, const SealKey& seal_key, const LockName& name, const Waiter& waiter);
+void leave_queue(Call& call, const LockName& name, const Waiter& waiter);
 
-// Puts a waiter at the end, and forgets a few that were killed.
-bool join_queue(Connection* connection, const SealKey& seal_key, const LockName& name,
-                const Waiter& waiter, int64_t now_ms, Failure* failure) noexcept;
-bool update_waiter(Connection* connection, const SealKey& seal_key, const LockName& name,
-                   const Waiter& waiter, Failure* failure) noexcept;
-bool leave_queue(Connection* connection, const SealKey& seal_key, const LockName& name,
-                 const Waiter& waiter, Failure* failure) noexcept;
-
-// Takes their places from all that wait in a scope, or with an empty one anywhere: who finds his
-// gone before his time is over stops waiting.
-bool end_waits(Connection* connection, const SealKey& seal_key, std::string_view scope,
-               Failure* failure) noexcept;
+// Removes all places in a scope, or everywhere if it is empty. A waiter that finds its place gone
+// before its time is over stops waiting.
+void end_waits(Call& call, const SealKey& seal_key, std::string_view scope);
 
 // Removes the places in a scope or namespace that have expired.
-bool remove_expired_waiters(Connection* connection, const SealKey& seal_key, std::string_view scope,
-                            Failure* failure) noexcept;
+void remove_expired_waiters(Call& call, const SealKey& seal_key, std::string_view scope);
 
-// Takes one as Sql::waiters has its columns. Names are borrowed from the row.
-bool take_waiter(sqlite3_stmt* row, const SealKey& seal_key, LockName* name,
-                 Waiter* waiter) noexcept;
-
-// Calls visit(waiter) for all that wait for a record lock or a lease of this name, in their order,
-// until it returns false.
-template <typename Visit>
-bool for_each_waiter(Connection* connection, const SealKey& seal_key, const LockName& name,
-                     Visit visit, Failure* failure) noexcept {
-  Use use(connection, Sql::waiters);
-  if (use.ready()) {
-    bind_field(use.get(), 1, text_field(name.scope));
-    bind_field(use.get(), 2, text_field(name.key));
-  }
-  for (bool goes_on = true; goes_on && use.step();) {
-    Waiter waiter;
-    LockName stored;
-    if (!take_waiter(use.get(), seal_key, &stored, &waiter)) {
-      failure->refuse(reasons::corrupt_delegations);
-      return false;
-    }
-    goes_on = visit(waiter);
-  }
-  if (use.rc() != SQLITE_OK) {
-    refuse_unreadable(connection, use.rc(), failure);
-  }
-  return use.rc() == SQLITE_OK;
-}
+// Takes a row of Sql::waiters, from which the name is borrowed. It is false for an impossible value
+// or a broken seal.
+bool take_waiter(const Row& row, const SealKey& seal_key, LockName& name, Waiter& waiter);
 
 }  // namespace fence
 

@@ -1,27 +1,21 @@
-// What fence_doctor finds of main's file: how it is written, and where it lies. Nothing of a
-// database in memory: nobody else can open it, and it ends with its process.
-#include <cstring>
-
+// What fence_doctor finds of main's file: how it is written, where it lies, and who holds it. A
+// database in memory has no such weakness: nobody else can open it, and it ends with its process.
 #include "sqlite_ext/base/platform.h"
 #include "sqlite_ext/diagnose/doctor.h"
-#include "sqlite_ext/diagnose/verify_key.h"
-#include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/journal.h"
+#include "sqlite_ext/engine/walk.h"
 
 namespace fence {
 
 namespace {
 
-constexpr const char* make_wal = "PRAGMA main.journal_mode = WAL";
-
-void add(Weakness kind, const char* object, const char* repair, Diagnosis* diagnosis) noexcept {
-  diagnosis->add(kind);
-  diagnosis->object("%s", object);
-  diagnosis->repair("%s", repair);
+// Returns the name of main's file, or null if it has none.
+const char* file_of_main(const Call& call) {
+  const char* name = sqlite3_db_filename(call.db(), "main");
+  return name == nullptr || *name == '\0' ? nullptr : name;
 }
 
-// https://sqlite.org/wal.html#walresetbug. Fixed in 3.51.3, and backported to two branches.
-bool has_wal_reset_bug() noexcept {
+// See https://sqlite.org/wal.html#walresetbug. It was fixed in 3.51.3, and in two older branches.
+bool has_wal_reset_bug() {
   const int version = sqlite3_libversion_number();
   const auto is_backport = [&](int fixed) {
     return version >= fixed && version / 1000 == fixed / 1000;
@@ -29,122 +23,109 @@ bool has_wal_reset_bug() noexcept {
   return version < 3051003 && !is_backport(3044006) && !is_backport(3050007);
 }
 
-bool find_journal(Connection* connection, Diagnosis* diagnosis, Failure* failure) noexcept {
-  JournalMode mode;
-  if (!read_journal_mode(connection, &mode, failure)) {
-    return false;
-  }
+void find_journal(Doctor& doctor, const char* name) {
   constexpr const char* object = "pragma journal_mode";
-  if (std::strcmp(mode.name, "off") == 0) {
-    add(Weakness::journal_off, object, make_wal, diagnosis);
-  } else if (std::strcmp(mode.name, "memory") == 0) {
-    add(Weakness::journal_memory, object, make_wal, diagnosis);
-  } else if (std::strcmp(mode.name, "wal") != 0) {
-    add(Weakness::journal_rollback, object, make_wal, diagnosis);
-    diagnosis->detail("%s", mode.name);
-  } else if (has_wal_reset_bug()) {
-    add(Weakness::wal_reset, object, "-- upgrade to SQLite 3.51.3 or later, or to 3.50.7 or 3.44.6",
-        diagnosis);
+  constexpr const char* make_wal = "PRAGMA main.journal_mode = WAL";
+  const JournalMode mode = read_journal_mode(doctor);
+  if (!mode.is("wal")) {
+    const Weakness kind = mode.is("off")      ? Weakness::journal_off
+                          : mode.is("memory") ? Weakness::journal_memory
+                                              : Weakness::journal_rollback;
+    return doctor.report(kind, {.object = object, .detail = mode.name, .repair = make_wal});
   }
-  if (std::strcmp(mode.name, "wal") == 0 && connection->wal_index.is_deleted(connection)) {
-    diagnosis->add(Weakness::moved);
-    diagnosis->object("file %s-shm", file_of_main(connection));
-    diagnosis->repair("-- restart this process");
+  if (has_wal_reset_bug()) {
+    doctor.report(Weakness::wal_reset,
+                  {.object = object,
+                   .repair = "-- upgrade to SQLite 3.51.3 or later, or to 3.50.7 or 3.44.6"});
   }
-  return true;
-}
-
-bool find_durability(Connection* connection, Diagnosis* diagnosis, Failure* failure) noexcept {
-  int level = 0;
-  if (!read_number(connection, "PRAGMA main.synchronous", &level, failure)) {
-    return false;
-  }
-  if (level < 2) {
-    add(level == 0 ? Weakness::synchronous_off : Weakness::synchronous_normal, "pragma synchronous",
-        "PRAGMA main.synchronous = FULL", diagnosis);
-  }
-  return true;
-}
-
-bool find_locking(Connection* connection, Diagnosis* diagnosis, Failure* failure) noexcept {
-  if (opened_as_immutable(connection)) {
-    return true;  // which takes no lock, and calls it exclusive
-  }
-  Walk walk;
-  if (!walk.start(connection, "PRAGMA main.locking_mode", {}, failure)) {
-    return false;
-  }
-  if (walk.at_row() &&
-      sqlite3_stricmp(reinterpret_cast<const char*>(sqlite3_column_text(walk.row(), 0)),
-                      "exclusive") == 0) {
-    // The lock goes with the next reading.
-    add(Weakness::exclusive_locking, "pragma locking_mode",
-        "PRAGMA main.locking_mode = NORMAL; SELECT count(*) FROM main.sqlite_schema", diagnosis);
-  }
-  return true;
-}
-
-void find_opening(Connection* connection, Diagnosis* diagnosis) noexcept {
-  if (opened_without_locks(connection)) {
-    add(Weakness::no_locks, "file",
-        "-- reopen the file without nolock=1, using a VFS that supports locking", diagnosis);
-  }
-  if (opened_as_immutable(connection)) {
-    add(Weakness::immutable, "file", "-- reopen the file without immutable=1", diagnosis);
+  if (doctor.ok() && doctor.connection()->wal_index.is_deleted(doctor.connection())) {
+    doctor.report(Weakness::moved, {.object = doctor.format("file %s-shm", name),
+                                    .repair = "-- restart this process"});
   }
 }
 
-void find_place(Connection* connection, const char* name, Diagnosis* diagnosis) noexcept {
-  const char* network = network_of_file(name);
-  if (network != nullptr) {
-    diagnosis->add(Weakness::network);
-    diagnosis->object("file %s", name);
-    diagnosis->detail("%s", network);
-    diagnosis->repair("-- move the file to a local disk of the machine that uses it");
+void find_durability(Doctor& doctor) {
+  if (const int64_t level = read_number(doctor, "PRAGMA main.synchronous"); level < 2) {
+    doctor.report(level == 0 ? Weakness::synchronous_off : Weakness::synchronous_normal,
+                  {.object = "pragma synchronous", .repair = "PRAGMA main.synchronous = FULL"});
   }
-  const FileStatus status = status_of_file(name);
-  if (status.links > 1) {
-    diagnosis->add(Weakness::hard_links);
-    diagnosis->object("file %s", name);
-    diagnosis->detail("%lld", static_cast<long long>(status.links));
-    diagnosis->repair(hints::hard_links, static_cast<long long>(status.inode));
+}
+
+void find_locking(Doctor& doctor) {
+  if (opened_as_immutable(doctor.connection())) {
+    return;  // SQLite takes no lock then, but calls that exclusive.
+  }
+  Walk mode;
+  mode.start(doctor, "PRAGMA main.locking_mode");
+  if (mode.at_row() && sqlite3_stricmp(mode.text(0).data(), "exclusive") == 0) {
+    // The lock goes with the next read.
+    doctor.report(
+        Weakness::exclusive_locking,
+        {.object = "pragma locking_mode",
+         .repair = "PRAGMA main.locking_mode = NORMAL; SELECT count(*) FROM main.sqlite_schema"});
+  }
+}
+
+void find_opening(Doctor& doctor) {
+  if (opened_without_locks(doctor.connection())) {
+    doctor.report(
+        Weakness::no_locks,
+        {.object = "file",
+         .repair = "-- reopen the file without nolock=1, using a VFS that supports locking"});
+  }
+  if (opened_as_immutable(doctor.connection())) {
+    doctor.report(Weakness::immutable,
+                  {.object = "file", .repair = "-- reopen the file without immutable=1"});
+  }
+}
+
+void find_place(Doctor& doctor, const char* name) {
+  const char* object = doctor.format("file %s", name);
+  if (const char* network = network_of_file(name); network != nullptr) {
+    doctor.report(Weakness::network,
+                  {.object = object,
+                   .detail = network,
+                   .repair = "-- move the file to a local disk of the machine that uses it"});
+  }
+  if (const FileStatus status = status_of_file(name); status.links > 1) {
+    doctor.report(Weakness::hard_links, {.object = object,
+                                         .detail = doctor.format("%lld", status.links),
+                                         .repair = doctor.format(hints::hard_links, status.inode)});
   }
   int moved = 0;
-  if (sqlite3_file_control(connection->db, "main", SQLITE_FCNTL_HAS_MOVED, &moved) == SQLITE_OK &&
+  if (sqlite3_file_control(doctor.db(), "main", SQLITE_FCNTL_HAS_MOVED, &moved) == SQLITE_OK &&
       moved != 0) {
-    diagnosis->add(Weakness::moved);
-    diagnosis->object("file %s", name);
-    diagnosis->repair("-- close this connection and open the correct file by its current name");
+    doctor.report(
+        Weakness::moved,
+        {.object = object,
+         .repair = "-- close this connection and open the correct file by its current name"});
   }
 }
 
 }  // namespace
 
-bool find_file_faults(Connection* connection, Diagnosis* diagnosis, Failure* failure) noexcept {
-  const char* name = file_of_main(connection);
-  if (name == nullptr) {
-    return true;
+void find_file_faults(Doctor& doctor) {
+  if (const char* name = file_of_main(doctor); name != nullptr) {
+    find_opening(doctor);
+    find_place(doctor, name);
+    find_journal(doctor, name);
+    find_durability(doctor);
+    find_locking(doctor);
   }
-  find_opening(connection, diagnosis);
-  find_place(connection, name, diagnosis);
-  return find_journal(connection, diagnosis, failure) &&
-         find_durability(connection, diagnosis, failure) &&
-         find_locking(connection, diagnosis, failure);
 }
 
-// Does somebody hold main's write lock and do nothing? SQLite has one writer a file, so a
-// process that was frozen in a transaction holds up everybody until it ends. Its lock is
-// looked at for up to a second; what it writes meanwhile shows in the times of the files,
-// since the caller's snapshot does not move.
+// Does somebody hold main's write lock and do nothing? A file has one writer, so a process that was
+// frozen in a transaction holds up everybody until it ends. Its lock is watched for up to a second.
+// The caller's snapshot does not move, so what it writes meanwhile shows in the files' times.
 
 namespace {
 
 constexpr int looks = 20;
 constexpr int between_ms = 50;
 
-// Where SQLite puts its locks: the files behind the name of the database, and in WAL mode
-// the byte of the writer in the -shm file, else that of RESERVED in the database itself.
+// A writer changes the files that have these endings behind the name of the database.
 constexpr const char* changing[] = {"", "-wal", "-journal"};
+// It locks this byte of the -shm file in WAL mode, and otherwise that of RESERVED in the database.
 constexpr uint64_t wal_writer_byte = 120;
 constexpr uint64_t reserved_byte = 0x40000001;
 
@@ -153,19 +134,20 @@ struct Look {
   FileStatus files[3];
 };
 
-FileStatus status_behind(const char* name, const char* suffix) noexcept {
+FileStatus status_behind(Call& call, const char* name, const char* suffix) {
   char* whole = sqlite3_mprintf("%s%s", name, suffix);
+  call.require_memory(whole != nullptr);
   const FileStatus status = whole == nullptr ? FileStatus() : status_of_file(whole);
   sqlite3_free(whole);
   return status;
 }
 
-Look look_at(const char* name) noexcept {
+Look look_at(Call& call, const char* name) {
   Look look;
   for (int i = 0; i < 3; ++i) {
-    look.files[i] = status_behind(name, changing[i]);
+    look.files[i] = status_behind(call, name, changing[i]);
   }
-  const FileStatus shared = status_behind(name, "-shm");
+  const FileStatus shared = status_behind(call, name, "-shm");
   if (shared.known) {
     look.lock = lock_of_file(shared, wal_writer_byte);
   }
@@ -175,18 +157,18 @@ Look look_at(const char* name) noexcept {
   return look;
 }
 
-bool is_stopped(int64_t pid) noexcept {
+bool is_stopped(int64_t pid) {
   const char state = state_of_process(pid);
   return state == 'T' || state == 't';
 }
 
-// Who commits in a rollback mode waits for readers, and so for this call: it is left alone,
-// unless it is stopped and waits for nothing.
-bool holds(const Look& look) noexcept {
+// A process that commits in a rollback mode waits for readers, and so for this call. It is left
+// alone, unless it is stopped and waits for nothing.
+bool holds(const Look& look) {
   return look.lock.held && (!look.lock.of_pending || is_stopped(look.lock.pid));
 }
 
-bool is_unchanged(const Look& before, const Look& now) noexcept {
+bool is_unchanged(const Look& before, const Look& now) {
   bool same = before.lock.pid == now.lock.pid;
   for (int i = 0; i < 3; ++i) {
     const FileStatus& one = before.files[i];
@@ -197,54 +179,54 @@ bool is_unchanged(const Look& before, const Look& now) noexcept {
   return same;
 }
 
-void describe(int64_t pid, Diagnosis* diagnosis) noexcept {
-  const long long number = pid;
-  diagnosis->add(Weakness::writer_holds);
+Doctor::Texts describe_holder(Doctor& doctor, int64_t pid) {
   if (pid < 0) {
-    diagnosis->object("file");
-    diagnosis->detail(
-        "the holder is unknown because the lock belongs to an open file, not a process");
-    diagnosis->repair("-- find the process with fuser and terminate it");
-    return;
+    return {
+        .object = "file",
+        .detail = "the holder is unknown because the lock belongs to an open file, not a process",
+        .repair = "-- find the process with fuser and terminate it"};
   }
-  diagnosis->object("process %lld", number);
+  const char* object = doctor.format("process %lld", pid);
   const char state = state_of_process(pid);
   if (pid == own_process()) {
-    diagnosis->detail("it is another connection of this process");
-    diagnosis->repair("-- run COMMIT or ROLLBACK on that connection");
-  } else if (is_stopped(pid)) {
-    diagnosis->detail("the process is stopped, state %c", state);
-    diagnosis->repair("-- terminate process %lld (kill -9 %lld) or resume it (kill -CONT %lld)",
-                      number, number, number);
-  } else if (state == 0) {
-    diagnosis->detail("the process is not visible here and may be in another container");
-    diagnosis->repair("-- terminate process %lld in its container", number);
-  } else {
-    diagnosis->detail("process state %c", state);
-    diagnosis->repair("-- terminate process %lld (kill %lld)", number, number);
+    return {.object = object,
+            .detail = "it is another connection of this process",
+            .repair = "-- run COMMIT or ROLLBACK on that connection"};
   }
+  if (is_stopped(pid)) {
+    return {.object = object,
+            .detail = doctor.format("the process is stopped, state %c", state),
+            .repair = doctor.format(
+                "-- terminate process %lld (kill -9 %lld) or resume it (kill -CONT %lld)", pid, pid,
+                pid)};
+  }
+  if (state == 0) {
+    return {.object = object,
+            .detail = "the process is not visible here and may be in another container",
+            .repair = doctor.format("-- terminate process %lld in its container", pid)};
+  }
+  return {.object = object,
+          .detail = doctor.format("process state %c", state),
+          .repair = doctor.format("-- terminate process %lld (kill %lld)", pid, pid)};
 }
 
 }  // namespace
 
-bool find_writer(Connection* connection, Diagnosis* diagnosis, Failure*) noexcept {
-  const char* name = file_of_main(connection);
-  if (name == nullptr || sqlite3_txn_state(connection->db, "main") == SQLITE_TXN_WRITE) {
-    return true;
+void find_writer(Doctor& doctor) {
+  const char* name = file_of_main(doctor);
+  if (name == nullptr || sqlite3_txn_state(doctor.db(), "main") == SQLITE_TXN_WRITE) {
+    return;
   }
-  const Look first = look_at(name);
-  if (!holds(first)) {
-    return true;
-  }
-  for (int i = 0; i < looks; ++i) {
+  const Look first = look_at(doctor, name);
+  bool is_idle = holds(first);
+  for (int i = 0; i < looks && is_idle && doctor.ok(); ++i) {
     sqlite3_sleep(between_ms);
-    const Look now = look_at(name);
-    if (!holds(now) || !is_unchanged(first, now)) {
-      return true;
-    }
+    const Look now = look_at(doctor, name);
+    is_idle = holds(now) && is_unchanged(first, now);
   }
-  describe(first.lock.pid, diagnosis);
-  return true;
+  if (is_idle) {
+    doctor.report(Weakness::writer_holds, describe_holder(doctor, first.lock.pid));
+  }
 }
 
 }  // namespace fence

@@ -1,14 +1,13 @@
 // What fence_doctor finds of keys that pile up. sql/pg/diagnose/shared/keys.sql has the same rule.
-#include "sqlite_ext/base/row.h"
 #include "sqlite_ext/diagnose/doctor.h"
-#include "sqlite_ext/engine/own_rows.h"
+#include "sqlite_ext/engine/walk.h"
 
 namespace fence {
 
 namespace {
 
-// One record from each of 4,096 ranges of rowids. Its place in the range varies, because namespaces
-// may take turns. A table that is too small for so many keys is not read.
+// This takes one record from each of 4,096 ranges of rowids. Its place in the range varies, because
+// namespaces may take turns. A table that is too small for so many keys is not read.
 constexpr const char* idle_keys = R"(
 WITH RECURSIVE sample(n, first, step) AS (
     SELECT 0, first, (last - first) / 4096 + 1
@@ -40,24 +39,18 @@ constexpr const char* sweep_them =
 
 }  // namespace
 
-bool find_idle_keys(Connection* connection, Diagnosis* diagnosis, Failure* failure) noexcept {
-  Control control;
-  bool sound = false;
-  if (!read_sound_control(connection, &control, &sound, failure)) {
-    return false;
+void find_idle_keys(Doctor& doctor) {
+  if (!read_sound_control(doctor)) {
+    return;
   }
   Walk walk;
-  bool read = !sound || walk.start(connection, idle_keys, {}, failure);
-  for (; read && walk.at_row(); read = walk.advance(failure)) {
-    std::string_view ns;
-    if (read_text(walk.row(), 0, &ns)) {
-      diagnosis->add(Weakness::keys_idle);
-      diagnosis->object("namespace %.*s", size_of(ns), ns.data());
-      diagnosis->detail("%lld", sqlite3_column_int64(walk.row(), 1));
-      diagnosis->repair("%s", sqlite3_column_int(walk.row(), 2) != 0 ? keep_them : sweep_them);
+  for (walk.start(doctor, idle_keys); walk.at_row(); walk.advance(doctor)) {
+    if (std::string_view ns; read_column(walk, 0, ns)) {
+      doctor.report(Weakness::keys_idle, {.object = doctor.format("namespace %s", ns),
+                                          .detail = doctor.format("%lld", walk.integer(1)),
+                                          .repair = walk.is_true(2) ? keep_them : sweep_them});
     }
   }
-  return read;
 }
 
 }  // namespace fence

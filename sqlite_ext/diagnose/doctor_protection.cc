@@ -1,113 +1,177 @@
 // What fence_doctor finds of protected tables: does each still have what fence_protect makes for
-// it, and does nobody else have that?
-#include "sqlite_ext/base/arena.h"
+// it, does nobody else have that, and are its settings and its key well chosen?
 #include "sqlite_ext/diagnose/doctor.h"
-#include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/own_rows.h"
+#include "sqlite_ext/engine/query.h"
 #include "sqlite_ext/protect/protected_tables.h"
-#include "sqlite_ext/state/namespace_store.h"
+#include "sqlite_ext/protect/spelled_name.h"
+#include "sqlite_ext/state/schema_rows.h"
 
 namespace fence {
 
 namespace {
 
-// Can a repair name the table?
-bool can_be_passed(std::string_view name) noexcept {
-  return !name.empty() && is_utf8(name) && name.find('\0') == std::string_view::npos;
+// Whether a repair can name the table.
+bool can_be_passed(std::string_view name) {
+  return !name.empty() && is_utf8(name) && !name.contains('\0');
 }
 
-// Is it "fence_p_<table>_<part>"?
-bool is_name_of(std::string_view name, std::string_view table, std::string_view part) noexcept {
+// Whether the name is "fence_p_<table>_<part>".
+bool is_name_of(std::string_view name, std::string_view table, std::string_view part) {
   const std::string_view prefix = protection_prefix;
-  if (name.size() != prefix.size() + table.size() + 1 + part.size() ||
-      beginning_of(name, prefix.size()) != prefix) {
+  if (name.size() != prefix.size() + table.size() + 1 + part.size() || !begins_with(name, prefix)) {
     return false;
   }
   name.remove_prefix(prefix.size());
-  const bool of_table = same_name(beginning_of(name, table.size()), table);
-  name.remove_prefix(table.size() + 1);
-  return of_table && name == part;
+  return same_name(beginning_of(name, table.size()), table) && name.ends_with(part);
 }
 
-// The whole of main's protections, and what is said of each.
+const char* type_of(ProtectionPart part) {
+  return part == ProtectionPart::noblob ? "index" : "trigger";
+}
+
+Weakness weakness_of(ProtectionPart part, bool is_there) {
+  switch (part) {
+    case ProtectionPart::noblob:
+      return Weakness::protection_blob_index;
+    case ProtectionPart::replace:
+    case ProtectionPart::displace:
+      return Weakness::protection_uncovered;
+    default:
+      return is_there ? Weakness::protection_changed : Weakness::protection_missing;
+  }
+}
+
+// Returns the call that protects the table as `stored` says. It protects by epoch if that says by
+// shard, and the namespace has no shards.
+const char* repair_by_protecting(Doctor& doctor, const StoredProtection& stored,
+                                 std::string_view table) {
+  Authority authority = stored.authority;
+  if (authority == Authority::shard) {
+    const std::optional<NamespaceState> state = read_sound_namespace(doctor, stored.ns);
+    authority = state && !state->space.bound() ? Authority::epoch : authority;
+  }
+  const char* key = stored.key.known ? doctor.format("'[]', %Q", stored.key.value)
+                                     : doctor.format("%Q", stored.key_columns);
+  if (authority == Authority::epoch) {  // That is the default.
+    return doctor.format("SELECT fence_protect(%Q, %Q, %s)", table, stored.ns, key);
+  }
+  return doctor.format("SELECT fence_protect(%Q, %Q, %s, %s%Q)", table, stored.ns, key,
+                       stored.key.known ? "" : "NULL, ", authority_name(authority));
+}
+
+void report_table(Doctor& doctor, Weakness kind, std::string_view table, const char* repair,
+                  std::string_view detail = {}) {
+  doctor.report(kind, {.object = doctor.format("table %s", shortened_name(table)),
+                       .detail = detail,
+                       .repair = repair});
+}
+
+// Whether the table has a constant key, which is also the name of a column that could be its key.
+bool has_column_as_constant(const StoredProtection& stored, const TableShape& shape) {
+  const bool could_be_listed = stored.key.known && stored.key.value.size() <= longest_name;
+  const int column = could_be_listed ? shape.find_column(stored.key.value) : -1;
+  return column >= 0 && !shape.column(column).generated;
+}
+
+void report_constant_key(Doctor& doctor, const StoredProtection& stored, const TableShape& shape) {
+  std::string_view column = stored.key.value;
+  StoredProtection by_column = stored;
+  by_column.key = {};
+  by_column.key_columns = respell_columns(doctor, shape, lists::key_columns, {&column, 1});
+  report_table(doctor, Weakness::protected_key_constant, stored.relation,
+               repair_by_protecting(doctor, by_column, stored.relation), shortened_name(column));
+}
+
+void look_at_settings(Doctor& doctor, const StoredProtection& stored, const TableState& state) {
+  if (const std::string_view column = state.sql().missing_column(); !column.empty()) {
+    // Leaving the column out of the list would open it to everyone, if it was only renamed.
+    const char* repair = doctor.format("SELECT fence_protect_columns(%Q, NULL, %Q)",
+                                       stored.relation, inserts_name(stored.settings.inserts));
+    report_table(doctor, Weakness::protected_column_missing, stored.relation, repair,
+                 shortened_name(column));
+  }
+  if (stored.settings.mode == ProtectMode::warn) {
+    report_table(doctor, Weakness::protected_warns, stored.relation,
+                 doctor.format("SELECT fence_protect_mode(%Q, 'refuse')", stored.relation));
+  }
+  if (has_column_as_constant(stored, state.shape())) {
+    report_constant_key(doctor, stored, state.shape());
+  }
+}
+
+// Looks at all of main's protections.
 class ProtectionDoctor {
  public:
-  ProtectionDoctor(Connection* connection, Diagnosis* diagnosis, Failure* failure) noexcept
-      : connection_(connection), diagnosis_(diagnosis), failure_(failure) {}
+  ProtectionDoctor(Doctor& doctor, const ProtectionRow* rows, const FileIdentity& file)
+      : doctor_(doctor), rows_(rows), file_(file) {}
 
-  bool run(const Control& control) noexcept;
+  void run();
 
  private:
-  bool look_at(const ProtectionRow& row) noexcept;
-  bool look_at_changed(const ProtectionRow& row) noexcept;
-  bool look_at_absent(const StoredProtection& stored) noexcept;
-  void look_at_renamed(const StoredProtection& stored, std::string_view table) noexcept;
-  void look_at_fault(const StoredProtection& stored, const TableState& state) noexcept;
-  // elsewhere: those that stand on another table, which have to go before they can be made here.
-  bool look_at_parts(const StoredProtection& stored, const TableState& state,
-                     bool elsewhere) noexcept;
-  bool look_at_part(const StoredProtection& stored, const TableState& state, ProtectionPart part,
-                    bool elsewhere) noexcept;
-  bool look_at_namespace(const StoredProtection& stored) noexcept;
-  bool look_at_objects(bool temporary) noexcept;
+  void look_at_sound(const ProtectionRow& row);
+  void look_at_changed(const ProtectionRow& row);
+  void look_at_absent(const StoredProtection& stored);
+  void look_at_renamed(const StoredProtection& stored, std::string_view table);
+  void look_at_fault(const StoredProtection& stored, const TableState& state);
+  void look_at_parts_elsewhere(const StoredProtection& stored, const TableState& state);
+  void look_at_parts(const StoredProtection& stored, const TableState& state);
+  void look_at_namespace(const StoredProtection& stored);
+  void look_at_main_objects();
+  void look_at_temp_triggers();
 
-  void add_table(Weakness kind, std::string_view table) noexcept;
-  void add_part(Weakness kind, const char* type, std::string_view name, std::string_view table,
-                const char* schema) noexcept;
-  // type: what stands behind DROP.
-  void drop(const char* schema, const char* type, std::string_view name) noexcept;
-  // Where a repair before it has protected the table anew, the part has gone with that.
-  void drop_part(bool is_index, std::string_view name) noexcept {
-    drop("main", is_index ? "INDEX IF EXISTS" : "TRIGGER IF EXISTS", name);
+  bool is_repeated(const ProtectionRow& row) const;
+  bool is_protected(std::string_view table) const;
+  bool is_part(std::string_view name) const;
+
+  // Calls visit(part, table) for each part that does not fit. The table is the one on which an
+  // object of the part's name stands, if there is one.
+  void for_each_misfit(const TableState& state, const auto& visit);
+
+  // These return the texts of a row.
+  const char* part_object(std::string_view type, std::string_view name, std::string_view table,
+                          const char* schema = "") {
+    return doctor_.format("%s %s%s on %s", type, schema, shortened_name(name),
+                          shortened_name(table));
   }
-  void protect(const StoredProtection& stored, std::string_view table) noexcept;
-  void unprotect(std::string_view table) noexcept;
-  // Has somebody given its name to another row?
-  bool is_repeated(const ProtectionRow& row) const noexcept;
-  bool is_protected(std::string_view table) const noexcept;
-  bool is_part(std::string_view name) const noexcept;
+  const char* drop(const char* type, std::string_view name, const char* schema = "main") {
+    return repair_by_ddl(doctor_, doctor_.format("DROP %s %s.\"%w\"", type, schema, name));
+  }
+  // The part is gone already if an earlier repair has protected the table again.
+  const char* drop_part(std::string_view type, std::string_view name) {
+    return drop(type == "trigger" ? "TRIGGER IF EXISTS" : "INDEX IF EXISTS", name);
+  }
+  const char* protect(const StoredProtection& stored) {
+    return repair_by_protecting(doctor_, stored, stored.relation);
+  }
+  const char* unprotect(const StoredProtection& stored) {
+    return doctor_.format("SELECT fence_unprotect(%Q)", stored.relation);
+  }
 
-  Connection* connection_;
-  Diagnosis* diagnosis_;
-  Failure* failure_;
-  Arena arena_;
-  ProtectionRow* rows_ = nullptr;
+  Doctor& doctor_;
+  const ProtectionRow* rows_;
+  FileIdentity file_;
   SchemaRows schema_;
   SideEffects effects_;
-  FileIdentity file_;
-  bool nameless_ = false;  // nobody knows which table a protection is of
+  bool has_nameless_row_ = false;  // Nobody knows to which table that protection belongs.
 };
 
-void ProtectionDoctor::add_table(Weakness kind, std::string_view table) noexcept {
-  const std::string_view name = shortened_name(table);
-  diagnosis_->add(kind);
-  diagnosis_->object("table %.*s", size_of(name), name.data());
+void ProtectionDoctor::run() {
+  if (rows_ != nullptr) {
+    schema_.read(doctor_);
+  }
+  for (const ProtectionRow* row = rows_; row != nullptr && doctor_.ok(); row = row->next) {
+    if (row->sound() && !is_repeated(*row)) {
+      look_at_sound(*row);
+    } else {
+      look_at_changed(*row);
+    }
+  }
+  look_at_main_objects();
+  look_at_temp_triggers();
 }
 
-void ProtectionDoctor::add_part(Weakness kind, const char* type, std::string_view name,
-                                std::string_view table, const char* schema) noexcept {
-  const std::string_view shown = shortened_name(name);
-  const std::string_view on = shortened_name(table);
-  diagnosis_->add(kind);
-  diagnosis_->object("%s %s%.*s on %.*s", type, schema, size_of(shown), shown.data(), size_of(on),
-                     on.data());
-}
-
-void ProtectionDoctor::drop(const char* schema, const char* type, std::string_view name) noexcept {
-  repair_by_ddl(connection_,
-                sqlite3_mprintf("DROP %s %s.\"%.*w\"", type, schema, size_of(name), name.data()),
-                "", diagnosis_);
-}
-
-void ProtectionDoctor::protect(const StoredProtection& stored, std::string_view table) noexcept {
-  repair_by_protecting(connection_, stored, table, diagnosis_, failure_);
-}
-
-void ProtectionDoctor::unprotect(std::string_view table) noexcept {
-  diagnosis_->repair("SELECT fence_unprotect(%.*Q)", size_of(table), table.data());
-}
-
-bool ProtectionDoctor::is_repeated(const ProtectionRow& row) const noexcept {
+// Whether somebody has given its name to another row.
+bool ProtectionDoctor::is_repeated(const ProtectionRow& row) const {
   for (const ProtectionRow* other = rows_; other != nullptr; other = other->next) {
     if (other != &row && same_name(other->stored.relation, row.stored.relation)) {
       return true;
@@ -116,211 +180,157 @@ bool ProtectionDoctor::is_repeated(const ProtectionRow& row) const noexcept {
   return false;
 }
 
-bool ProtectionDoctor::look_at(const ProtectionRow& row) noexcept {
+void ProtectionDoctor::look_at_sound(const ProtectionRow& row) {
   const StoredProtection& stored = row.stored;
-  if (!row.sound() || is_repeated(row)) {
-    return look_at_changed(row);
-  }
   TableState state;
-  if (!state.read(connection_, row, file_, schema_, failure_)) {
-    return false;
+  state.read(doctor_, row, file_, schema_);
+  if (!doctor_.ok()) {
+    return;
   }
   if (!state.exists()) {
     return look_at_absent(stored);
   }
   if (state.fault() != nullptr) {
-    look_at_fault(stored, state);
-    return true;
+    return look_at_fault(stored, state);
   }
-  return look_at_parts(stored, state, true) && look_at_parts(stored, state, false) &&
-         look_at_namespace(stored) &&
-         find_settings_faults(connection_, stored, state, diagnosis_, failure_) &&
-         find_unchecked_replace(connection_, stored, state, &effects_, diagnosis_, failure_);
+  look_at_parts_elsewhere(stored, state);
+  look_at_parts(stored, state);
+  look_at_namespace(stored);
+  look_at_settings(doctor_, stored, state);
+  // A REPLACE that only a statement has is that statement's to correct.
+  if (const LateConflicts late = effects_.find(doctor_, state.sql());
+      late.by_own_row && late.schema_replaces) {
+    report_table(doctor_, Weakness::protected_replaces, stored.relation,
+                 "-- make it an AFTER trigger, or remove the REPLACE");
+  }
 }
 
-// Protected by what stands there now, where fence_protect takes that; else the protection is
-// taken back.
-bool ProtectionDoctor::look_at_changed(const ProtectionRow& row) noexcept {
-  const std::string_view table = row.stored.relation;
-  if (!can_be_passed(table)) {
-    diagnosis_->add(Weakness::protection_row);
-    diagnosis_->object("table");
-    diagnosis_->repair("%s", restore);
-    nameless_ = true;
-    return true;
+// The repair protects the table by what the row says now, if fence_protect takes that. Otherwise it
+// takes the protection back.
+void ProtectionDoctor::look_at_changed(const ProtectionRow& row) {
+  const StoredProtection& stored = row.stored;
+  if (!can_be_passed(stored.relation)) {
+    has_nameless_row_ = true;
+    return doctor_.report(Weakness::protection_row, {.object = "table", .repair = restore});
   }
-  if (find_protection(rows_, table) != &row) {
-    return true;  // that one speaks for all of the name
+  if (find_protection(rows_, stored.relation) != &row) {
+    return;  // That row speaks for all of this name.
   }
-  TextList columns;
-  bool possible = false;
-  if (!read_stored_columns(connection_, row.stored.key_columns, lists::key_columns, &arena_,
-                           &columns, &possible, failure_)) {
-    return false;
-  }
-  possible &= row.possible && judge_key_choice(row.stored.key.known, columns.count) == nullptr;
+  const std::optional<ColumnNames> columns =
+      read_stored_columns(doctor_, stored.key_columns, lists::key_columns);
   TableState state;
-  if (possible && !state.read(connection_, row, file_, schema_, failure_)) {
-    return false;
+  if (columns && row.possible &&
+      judge_key_choice(stored.key.known, static_cast<int>(columns->size())) == nullptr) {
+    state.read(doctor_, row, file_, schema_);
   }
-  possible &= state.exists() && state.fault() == nullptr;
-  if (possible && !look_at_parts(row.stored, state, true)) {
-    return false;
+  const bool can_protect = doctor_.ok() && state.exists() && state.fault() == nullptr;
+  if (can_protect) {
+    look_at_parts_elsewhere(stored, state);
   }
-  add_table(Weakness::protection_row, table);
-  if (possible) {
-    protect(row.stored, table);
-  } else {
-    unprotect(table);
-  }
-  return !failure_->failed();
+  report_table(doctor_, Weakness::protection_row, stored.relation,
+               can_protect ? protect(stored) : unprotect(stored));
 }
 
-// A table that was renamed took its triggers along.
-bool ProtectionDoctor::look_at_absent(const StoredProtection& stored) noexcept {
-  const std::string_view table = stored.relation;
-  char* trigger = sqlite3_mprintf("%s%.*s_%s", protection_prefix, size_of(table), table.data(),
-                                  part_name(ProtectionPart::update));
-  if (trigger == nullptr) {
-    diagnosis_->out_of_memory();
-    return true;
+// A table that was renamed has taken its triggers along.
+void ProtectionDoctor::look_at_absent(const StoredProtection& stored) {
+  OneOffQuery trigger(
+      doctor_, "SELECT tbl_name FROM main.sqlite_schema WHERE type = 'trigger' AND name = %.*Q",
+      doctor_.format("%s%s_%s", protection_prefix, stored.relation,
+                     part_name(ProtectionPart::update)));
+  if (trigger.next()) {
+    return look_at_renamed(stored, trigger.text(0));
   }
-  OwnRows found(connection_);
-  if (found.start("SELECT tbl_name FROM main.sqlite_schema WHERE type = 'trigger' AND name = %.*Q",
-                  trigger, failure_) &&
-      found.step(failure_)) {
-    look_at_renamed(stored, found.text(0));
-  } else if (!failure_->failed()) {
-    add_table(Weakness::protected_gone, table);
-    unprotect(table);
-  }
-  sqlite3_free(trigger);
-  return !failure_->failed();
+  report_table(doctor_, Weakness::protected_gone, stored.relation, unprotect(stored));
 }
 
-void ProtectionDoctor::look_at_renamed(const StoredProtection& stored,
-                                       std::string_view table) noexcept {
+void ProtectionDoctor::look_at_renamed(const StoredProtection& stored, std::string_view table) {
   TableShape shape;
   ProtectionSql sql;
-  if (!shape.read(connection_, table, nullptr, failure_) ||
-      !sql.make(connection_, stored, shape, file_, KeyFunction::deferring, failure_)) {
-    return;
-  }
-  const std::string_view name = shortened_name(stored.relation);
-  add_table(Weakness::protected_renamed, table);
-  diagnosis_->detail("%.*s", size_of(name), name.data());
-  if (sql.fault() == nullptr) {
-    protect(stored, table);
-  } else {
-    unprotect(stored.relation);
-  }
+  shape.read(doctor_, table);
+  sql.make(doctor_, stored, shape, file_, KeyFunction::deferring);
+  report_table(
+      doctor_, Weakness::protected_renamed, table,
+      sql.fault() == nullptr ? repair_by_protecting(doctor_, stored, table) : unprotect(stored),
+      shortened_name(stored.relation));
 }
 
-void ProtectionDoctor::look_at_fault(const StoredProtection& stored,
-                                     const TableState& state) noexcept {
-  const std::string_view table = stored.relation;
+void ProtectionDoctor::look_at_fault(const StoredProtection& stored, const TableState& state) {
   const std::string_view column = shortened_name(state.sql().lost_column());
   const UniqueIndex* unique = state.sql().blind_unique();
-  if (column.empty()) {
-    add_table(Weakness::protected_shape, table);
-    diagnosis_->detail("%s", state.fault());
-  } else {
-    add_table(Weakness::protected_key_dropped, table);
-    diagnosis_->detail("%.*s", size_of(column), column.data());
-  }
-  // One that SQLite made with the table goes with the table only.
-  if (unique != nullptr && sqlite3_strnicmp(unique->name, "sqlite_", 7) != 0) {
-    drop("main", "INDEX", unique->name);
-  } else {
-    unprotect(table);
-  }
+  // An index that SQLite has made with the table goes only with the table.
+  const bool can_drop = unique != nullptr && sqlite3_strnicmp(unique->name, "sqlite_", 7) != 0;
+  report_table(doctor_,
+               column.empty() ? Weakness::protected_shape : Weakness::protected_key_dropped,
+               stored.relation, can_drop ? drop("INDEX", unique->name) : unprotect(stored),
+               column.empty() ? state.fault() : column);
 }
 
-bool ProtectionDoctor::look_at_parts(const StoredProtection& stored, const TableState& state,
-                                     bool elsewhere) noexcept {
-  for (int i = 0; i < protection_parts; ++i) {
-    if (!look_at_part(stored, state, static_cast<ProtectionPart>(i), elsewhere)) {
-      return false;
+void ProtectionDoctor::for_each_misfit(const TableState& state, const auto& visit) {
+  for (int i = 0; i < protection_parts && doctor_.ok(); ++i) {
+    const auto part = static_cast<ProtectionPart>(i);
+    if (state.part(part) != PartState::fits) {
+      OneOffQuery found(doctor_, "SELECT tbl_name FROM main.sqlite_schema WHERE name = %.*Q",
+                        state.sql().name(part));
+      visit(part, found.next() ? found.text(0) : Maybe<std::string_view>());
     }
   }
-  return true;
 }
 
-bool ProtectionDoctor::look_at_part(const StoredProtection& stored, const TableState& state,
-                                    ProtectionPart part, bool elsewhere) noexcept {
-  if (state.part(part) == PartState::fits) {
-    return true;
-  }
-  const bool is_index = part == ProtectionPart::noblob;
-  const char* type = is_index ? "index" : "trigger";
-  const char* name = state.sql().name(part);
-  OwnRows found(connection_);
-  if (!found.start("SELECT tbl_name FROM main.sqlite_schema WHERE name = %.*Q", name, failure_)) {
-    return false;
-  }
-  const bool there = found.step(failure_);
-  const bool here = there && same_name(found.text(0), stored.relation);
-  if (elsewhere) {
-    if (there && !here) {
-      const std::string_view table = shortened_name(stored.relation);
-      add_part(Weakness::protection_elsewhere, type, name, found.text(0), "");
-      diagnosis_->detail("%.*s", size_of(table), table.data());
-      drop_part(is_index, name);
+// A part that stands on another table must go before it can be made on this one.
+void ProtectionDoctor::look_at_parts_elsewhere(const StoredProtection& stored,
+                                               const TableState& state) {
+  for_each_misfit(state, [&](ProtectionPart part, const Maybe<std::string_view>& table) {
+    const char* name = state.sql().name(part);
+    if (table.known && !same_name(table.value, stored.relation)) {
+      doctor_.report(Weakness::protection_elsewhere,
+                     {.object = part_object(type_of(part), name, table.value),
+                      .detail = shortened_name(stored.relation),
+                      .repair = drop_part(type_of(part), name)});
     }
-    return !failure_->failed();
-  }
-  if (part == ProtectionPart::columns && stored.settings.columns.known) {
-    if (state.sql().missing_column().empty()) {
-      add_part(Weakness::protection_columns, type, name, stored.relation, "");
-      protect(stored, stored.relation);
+  });
+}
+
+void ProtectionDoctor::look_at_parts(const StoredProtection& stored, const TableState& state) {
+  for_each_misfit(state, [&](ProtectionPart part, const Maybe<std::string_view>& table) {
+    const bool lists_columns = part == ProtectionPart::columns && stored.settings.columns.known;
+    if (lists_columns && !state.sql().missing_column().empty()) {
+      return;  // look_at_settings reports that.
     }
-    return !failure_->failed();
-  }
-  const bool of_replace = part == ProtectionPart::replace || part == ProtectionPart::displace;
-  add_part(is_index     ? Weakness::protection_blob_index
-           : of_replace ? Weakness::protection_uncovered
-           : here       ? Weakness::protection_changed
-                        : Weakness::protection_missing,
-           type, name, stored.relation, "");
-  protect(stored, stored.relation);
-  return !failure_->failed();
+    const bool is_there = table.known && same_name(table.value, stored.relation);
+    doctor_.report(lists_columns ? Weakness::protection_columns : weakness_of(part, is_there),
+                   {.object = part_object(type_of(part), state.sql().name(part), stored.relation),
+                    .repair = protect(stored)});
+  });
 }
 
-bool ProtectionDoctor::look_at_namespace(const StoredProtection& stored) noexcept {
-  const std::string_view ns = stored.ns;
-  NamespaceState state;
-  bool sound = false;
-  if (!read_sound_namespace(connection_, ns, &state, &sound, failure_)) {
-    return false;
+void ProtectionDoctor::look_at_namespace(const StoredProtection& stored) {
+  const std::optional<NamespaceState> state = read_sound_namespace(doctor_, stored.ns);
+  if (!state) {
+    return;  // find_changed_namespaces has reported that.
   }
-  if (!sound) {
-    return true;  // which was said
+  if (stored.authority == Authority::epoch && state->rule.mode == Mode::unfenced) {
+    report_table(doctor_, Weakness::protected_unfenced, stored.relation,
+                 doctor_.format("SELECT fence_namespace_set(%Q, 'required', %lld)", stored.ns,
+                                state->rule.identical_repeat),
+                 stored.ns);
   }
-  if (state.rule.mode == Mode::unfenced && stored.authority == Authority::epoch) {
-    add_table(Weakness::protected_unfenced, stored.relation);
-    diagnosis_->detail("%.*s", size_of(ns), ns.data());
-    diagnosis_->repair("SELECT fence_namespace_set(%.*Q, 'required', %d)", size_of(ns), ns.data(),
-                       state.rule.identical_repeat ? 1 : 0);
+  if (stored.authority == Authority::shard && !state->space.bound()) {
+    report_table(doctor_, Weakness::protected_spaceless, stored.relation, protect(stored),
+                 stored.ns);
   }
-  if (stored.authority == Authority::shard && !state.space.bound()) {
-    add_table(Weakness::protected_spaceless, stored.relation);
-    diagnosis_->detail("%.*s", size_of(ns), ns.data());
-    protect(stored, stored.relation);
-  }
-  return !failure_->failed();
 }
 
-// Somebody may have stored the name of a view, or of a table of Fence's own, whose triggers are
-// to stay.
-bool ProtectionDoctor::is_protected(std::string_view table) const noexcept {
+// Somebody may have stored the name of a view, or of one of Fence's own tables, whose triggers must
+// stay.
+bool ProtectionDoctor::is_protected(std::string_view table) const {
   const SchemaObject* found =
       find_protection(rows_, table) == nullptr ? nullptr : schema_.find(table, true);
-  return found != nullptr && found->type == "table" && beginning_of(found->name, 6) != "fence_";
+  return found != nullptr && found->type == "table" && !begins_with(found->name, "fence_");
 }
 
-// What has such a name and is none of these is left over. A part that stands on another table,
-// or whose table does not exist, was spoken of.
-bool ProtectionDoctor::is_part(std::string_view name) const noexcept {
+// It counts even if it stands on another table, or if its table does not exist, because both have
+// been reported.
+bool ProtectionDoctor::is_part(std::string_view name) const {
   for (const ProtectionRow* row = rows_; row != nullptr; row = row->next) {
     for (int i = 0; i < protection_parts; ++i) {
       if (is_name_of(name, row->stored.relation, part_name(static_cast<ProtectionPart>(i)))) {
@@ -331,69 +341,55 @@ bool ProtectionDoctor::is_part(std::string_view name) const noexcept {
   return false;
 }
 
-bool ProtectionDoctor::look_at_objects(bool temporary) noexcept {
-  const char* schema = temporary ? "temp" : "main";
-  OwnRows objects(connection_);
-  if (!objects.start(temporary
-                         ? "SELECT type, name, tbl_name FROM sqlite_temp_master WHERE type = "
-                           "'trigger'"
-                         : "SELECT type, name, tbl_name FROM main.sqlite_schema WHERE type IN "
-                           "('trigger', 'index') ORDER BY type DESC, name",
-                     {}, failure_)) {
-    return false;
-  }
-  while (objects.step(failure_)) {
-    const bool is_trigger = objects.text(0) == "trigger";
+// Finds parts that are left over, and the application's triggers on protected tables.
+void ProtectionDoctor::look_at_main_objects() {
+  OneOffQuery objects(doctor_,
+                      "SELECT type, name, tbl_name FROM main.sqlite_schema WHERE type IN "
+                      "('trigger', 'index') ORDER BY type DESC, name",
+                      {});
+  while (objects.next()) {
+    const std::string_view type = objects.text(0);
     const std::string_view name = objects.text(1);
     const std::string_view table = objects.text(2);
-    const bool named_so = beginning_of(name, 8) == protection_prefix && !temporary;
-    if (named_so && !is_part(name)) {
-      add_part(Weakness::protection_unregistered, is_trigger ? "trigger" : "index", name, table,
-               "");
-      if (nameless_) {
-        diagnosis_->repair("%s", restore);
-      } else {
-        drop_part(!is_trigger, name);
-      }
-    } else if (is_trigger && !named_so && is_protected(table)) {
-      add_part(Weakness::foreign_trigger, "trigger", name, table, temporary ? "temp." : "");
-      drop(schema, "TRIGGER", name);
+    const bool has_prefix = begins_with(name, protection_prefix);
+    if (has_prefix && !is_part(name)) {
+      doctor_.report(Weakness::protection_unregistered,
+                     {.object = part_object(type, name, table),
+                      .repair = has_nameless_row_ ? restore : drop_part(type, name)});
+    } else if (!has_prefix && type == "trigger" && is_protected(table)) {
+      doctor_.report(Weakness::foreign_trigger,
+                     {.object = part_object(type, name, table), .repair = drop("TRIGGER", name)});
     }
   }
-  return !failure_->failed();
 }
 
-bool ProtectionDoctor::run(const Control& control) noexcept {
-  Failure unreadable;
-  if (!read_protections(connection_, control, &arena_, &rows_, &unreadable)) {
-    // A refusal: it is not Fence's own table any more, which was said already.
-    if (unreadable.code() == Code::none) {
-      *failure_ = unreadable;
-    }
-    return unreadable.code() != Code::none;
-  }
-  if (rows_ != nullptr && !schema_.read(connection_, failure_)) {
-    return false;
-  }
-  file_ = identity_of(control.seal_key);
-  for (const ProtectionRow* row = rows_; row != nullptr; row = row->next) {
-    if (!look_at(*row)) {
-      return false;
+void ProtectionDoctor::look_at_temp_triggers() {
+  OneOffQuery triggers(
+      doctor_, "SELECT type, name, tbl_name FROM sqlite_temp_master WHERE type = 'trigger'", {});
+  while (triggers.next()) {
+    const std::string_view name = triggers.text(1);
+    const std::string_view table = triggers.text(2);
+    if (is_protected(table)) {
+      doctor_.report(Weakness::foreign_trigger,
+                     {.object = part_object("trigger", name, table, "temp."),
+                      .repair = drop("TRIGGER", name, "temp")});
     }
   }
-  return look_at_objects(false) && look_at_objects(true);
 }
 
 }  // namespace
 
-bool find_protection_faults(Connection* connection, Diagnosis* diagnosis,
-                            Failure* failure) noexcept {
-  Control control;
-  bool sound = false;
-  if (!read_sound_control(connection, &control, &sound, failure)) {
-    return false;
+void find_protection_faults(Doctor& doctor) {
+  const std::optional<Control> control = read_sound_control(doctor);
+  if (!control) {
+    return;
   }
-  return !sound || ProtectionDoctor(connection, diagnosis, failure).run(control);
+  Attempt attempt(doctor);
+  const ProtectionRow* rows = read_protections(attempt, *control, doctor.memory());
+  // A refusal means that the table is no longer Fence's own, which has been reported.
+  if (was_sound(doctor, attempt)) {
+    ProtectionDoctor(doctor, rows, identity_of(control->seal_key)).run();
+  }
 }
 
 }  // namespace fence

@@ -10,154 +10,114 @@ namespace fence {
 
 namespace {
 
-// A table over numbered rows: from first to before end, as they were when it was asked.
-struct NumberedCursor {
-  sqlite3_vtab_cursor base;
-  int64_t at;
-  int64_t end;
+// It goes over numbered rows, up to the end that they had when it was asked.
+struct NumberedCursor : TableCursor {
+  const Evidence& evidence() const { return connection_of(pVtab)->evidence; }
+  int move_to(int64_t number) {
+    at = number;
+    at_row = number < end;
+    rowid = number + 1;
+    return SQLITE_OK;
+  }
+
+  int64_t at = 0;
+  int64_t end = 0;
 };
 
-// Table: range(Evidence, NumberedCursor*), after(Evidence, number), put(Evidence, number, context,
-// column).
-template <typename Table>
 struct NumberedTable : VirtualTable {
-  static NumberedCursor* cursor_of(sqlite3_vtab_cursor* cursor) noexcept {
-    return reinterpret_cast<NumberedCursor*>(cursor);
-  }
-  static const Evidence& evidence_of(sqlite3_vtab_cursor* cursor) noexcept {
-    return connection_of(cursor->pVtab)->evidence;
-  }
+  using Cursor = NumberedCursor;
 
-  static int best_index(sqlite3_vtab*, sqlite3_index_info* info) noexcept {
-    info->estimatedCost = 100;
-    info->estimatedRows = 100;
-    return SQLITE_OK;
-  }
-  static int open(sqlite3_vtab*, sqlite3_vtab_cursor** cursor) noexcept {
-    auto* made = static_cast<NumberedCursor*>(sqlite3_malloc(sizeof(NumberedCursor)));
-    if (made == nullptr) {
-      return SQLITE_NOMEM;
-    }
-    std::memset(made, 0, sizeof *made);
-    *cursor = &made->base;
-    return SQLITE_OK;
-  }
-  static int filter(sqlite3_vtab_cursor* cursor, int, const char*, int, sqlite3_value**) noexcept {
-    Table::range(evidence_of(cursor), cursor_of(cursor));
-    return SQLITE_OK;
-  }
-  static int next(sqlite3_vtab_cursor* cursor) noexcept {
-    cursor_of(cursor)->at = Table::after(evidence_of(cursor), cursor_of(cursor)->at);
-    return SQLITE_OK;
-  }
-  static int eof(sqlite3_vtab_cursor* cursor) noexcept {
-    return cursor_of(cursor)->at < cursor_of(cursor)->end ? 0 : 1;
-  }
-  static int column(sqlite3_vtab_cursor* cursor, sqlite3_context* context, int number) noexcept {
-    Table::put(evidence_of(cursor), cursor_of(cursor)->at, context, number);
-    return SQLITE_OK;
-  }
-  static int rowid(sqlite3_vtab_cursor* cursor, sqlite3_int64* rowid) noexcept {
-    *rowid = cursor_of(cursor)->at + 1;
-    return SQLITE_OK;
-  }
+  static constexpr int estimated_cost = 100;
+  static constexpr int estimated_rows = 100;
+
+  static Cursor& cursor_of(sqlite3_vtab_cursor* base) { return *static_cast<Cursor*>(base); }
 };
 
-void put_text(sqlite3_context* context, std::string_view text) noexcept {
-  if (!text.empty()) {
-    sqlite3_result_text(context, text.data(), static_cast<int>(text.size()), SQLITE_TRANSIENT);
-  }
-}
-
-void put_epoch(sqlite3_context* context, const Maybe<int64_t>& epoch) noexcept {
-  if (epoch.known) {
-    sqlite3_result_int64(context, epoch.value);
-  }
-}
-
-void put_writer(sqlite3_context* context, const Maybe<WriterHash>& writer) noexcept {
+void put_writer(sqlite3_context* context, const Maybe<WriterHash>& writer) {
   if (writer.known) {
-    put_text(context, fingerprint(writer.value).text);
+    put_column(context, fingerprint(writer.value).text);
   }
 }
 
-void put_time(sqlite3_context* context, int64_t ms) noexcept {
+void put_time(sqlite3_context* context, int64_t ms) {
   const std::time_t seconds = ms / 1000;
   std::tm utc{};
   char text[40];
   if (utc_of(seconds, &utc)) {
     const size_t size = std::strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &utc);
     std::snprintf(text + size, sizeof text - size, ".%03dZ", static_cast<int>(ms % 1000));
-    put_text(context, text);
+    put_column(context, text);
   }
 }
 
-struct RefusalsTable : NumberedTable<RefusalsTable> {
+void put_refusal(sqlite3_context* context, const KeptEvidence& one, int column) {
+  switch (column) {
+    case 0:
+      return put_time(context, one.at);
+    case 1:
+      return put_column(context, rule_of(one.code).sqlstate);
+    case 2:
+      return put_column(context, text_or_null(one.ns()));
+    case 3:
+      return put_column(context, text_or_null(one.key()));
+    case 4:
+      return put_column(context, one.asserted_epoch);
+    case 5:
+      return put_writer(context, one.asserted_writer);
+    case 6:
+      return put_column(context, one.stored_epoch);
+    default:
+      return put_writer(context, one.stored_writer);
+  }
+}
+
+struct RefusalsTable : NumberedTable {
   static constexpr const char* columns =
       "CREATE TABLE x(at TEXT, code TEXT, namespace TEXT, key TEXT, asserted_epoch INTEGER,"
       " asserted_writer TEXT, stored_epoch INTEGER, stored_writer TEXT)";
 
-  static void range(const Evidence& evidence, NumberedCursor* cursor) noexcept {
-    cursor->at = evidence.first_from(0);
-    cursor->end = evidence.end();
+  static int filter(sqlite3_vtab_cursor* base, int, const char*, int, sqlite3_value**) {
+    Cursor& cursor = cursor_of(base);
+    cursor.end = cursor.evidence().end();
+    return cursor.move_to(cursor.evidence().first_from(0));
   }
-  static int64_t after(const Evidence& evidence, int64_t number) noexcept {
-    return evidence.first_from(number + 1);
+  static int next(sqlite3_vtab_cursor* base) {
+    Cursor& cursor = cursor_of(base);
+    return cursor.move_to(cursor.evidence().first_from(cursor.at + 1));
   }
-  // Calls in the same statement may push out the row at which it stands: NULLs.
-  static void put(const Evidence& evidence, int64_t number, sqlite3_context* context,
-                  int column) noexcept {
-    const KeptEvidence* one = evidence.find(number);
-    if (one == nullptr) {
-      return;
+  // Calls in the same statement may push out the row at which it stands. Its columns are NULL then.
+  static int column(sqlite3_vtab_cursor* base, sqlite3_context* context, int number) {
+    const Cursor& cursor = cursor_of(base);
+    if (const KeptEvidence* one = cursor.evidence().find(cursor.at)) {
+      put_refusal(context, *one, number);
     }
-    switch (column) {
-      case 0:
-        return put_time(context, one->at);
-      case 1:
-        return put_text(context, rule_of(one->code).sqlstate);
-      case 2:
-        return put_text(context, one->ns());
-      case 3:
-        return put_text(context, one->key());
-      case 4:
-        return put_epoch(context, one->asserted_epoch);
-      case 5:
-        return put_writer(context, one->asserted_writer);
-      case 6:
-        return put_epoch(context, one->stored_epoch);
-      default:
-        return put_writer(context, one->stored_writer);
-    }
+    return SQLITE_OK;
   }
 };
 
 // A row for each code, those included that never came.
-struct StatTable : NumberedTable<StatTable> {
+struct StatTable : NumberedTable {
   static constexpr const char* columns = "CREATE TABLE x(code TEXT, name TEXT, count INTEGER)";
 
-  static void range(const Evidence&, NumberedCursor* cursor) noexcept {
-    cursor->at = 1;
-    cursor->end = Evidence::code_count;
+  static int filter(sqlite3_vtab_cursor* base, int, const char*, int, sqlite3_value**) {
+    cursor_of(base).end = Evidence::code_count;
+    return cursor_of(base).move_to(1);
   }
-  static int64_t after(const Evidence&, int64_t number) noexcept { return number + 1; }
-  static void put(const Evidence& evidence, int64_t number, sqlite3_context* context,
-                  int column) noexcept {
-    const CodeRule& rule = rule_of(static_cast<Code>(number));
-    switch (column) {
-      case 0:
-        return put_text(context, rule.sqlstate);
-      case 1:
-        return put_text(context, rule.name);
-      default:
-        sqlite3_result_int64(context, evidence.counted(rule.code));
-    }
+  static int next(sqlite3_vtab_cursor* base) {
+    return cursor_of(base).move_to(cursor_of(base).at + 1);
+  }
+  static int column(sqlite3_vtab_cursor* base, sqlite3_context* context, int number) {
+    const Cursor& cursor = cursor_of(base);
+    const CodeRule& rule = rule_of(static_cast<Code>(cursor.at));
+    const Field fields[] = {rule.sqlstate, rule.name, cursor.evidence().counted(rule.code)};
+    put_column(context, fields[number]);
+    return SQLITE_OK;
   }
 };
 
 }  // namespace
 
-int register_evidence_tables(Connection* connection) noexcept {
+int register_evidence_tables(Connection* connection) {
   const int rc = register_module<RefusalsTable>(connection, "fence_refusals");
   return rc == SQLITE_OK ? register_module<StatTable>(connection, "fence_stat") : rc;
 }

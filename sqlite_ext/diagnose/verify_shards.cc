@@ -1,31 +1,59 @@
-#include "sqlite_ext/base/row.h"
-#include "sqlite_ext/diagnose/verify_phases.h"
+// What fence_verify asks of the rows of shard spaces. Each row here ends with its space, and with
+// whether a row that belongs to it is missing.
+#include "sqlite_ext/diagnose/columns.h"
+#include "sqlite_ext/diagnose/verify_rows.h"
 #include "sqlite_ext/shard/shard_store.h"
 
 namespace fence {
 
 namespace {
 
-// Each row, its space, and how many of what belongs to it are not as they have to be.
-struct PhaseRule {
-  const char* sql;
-  Problem unreadable;
-  Problem changed;
-  Problem related;
-  int columns;  // before these two
-};
+std::string_view space_of(const Row& row) { return name_at(row, last_column(row) - 1); }
 
-constexpr PhaseRule rules[] = {
+// A changed row may also have lost what it refers to, so only the change is reported.
+void report_row(const Row& row, VerifyReport& report, bool is_changed, const Problem& changed,
+                const Problem& unrelated, const Maybe<int64_t>& shard = {}) {
+  const std::string_view space = space_of(row);
+  report.begin(space);
+  if (space.empty() || is_changed) {
+    report.add(changed, shard);
+  } else if (row.is_true(last_column(row))) {
+    report.add(unrelated, shard);
+  }
+}
+
+void verify_space(const Row& row, const Maybe<SealKey>& seal_key, VerifyReport& report) {
+  StoredSpace space;
+  const bool is_changed = seal_key.known && !take_space(row, seal_key.value, space);
+  report_row(row, report, is_changed, problems.space_changed, problems.space_shards);
+}
+
+void verify_executor(const Row& row, const Maybe<SealKey>& seal_key, VerifyReport& report) {
+  Executor executor;
+  const bool is_changed =
+      seal_key.known && !take_executor(row, seal_key.value, space_of(row), executor);
+  report_row(row, report, is_changed, problems.executor_changed, problems.executor_space);
+}
+
+void verify_shard(const Row& row, const Maybe<SealKey>& seal_key, VerifyReport& report) {
+  StoredShard shard;
+  const bool is_changed = seal_key.known && !take_shard(row, seal_key.value, space_of(row), shard);
+  const Maybe<int64_t> number = integer_at(row, 0);
+  report_row(row, report, is_changed, problems.shard_changed, problems.shard_related,
+             number.value >= 0 ? number : Maybe<int64_t>());
+}
+
+constexpr TableCheck tables[] = {
     {"SELECT space, shards, lease_ms, revoke_ms, incarnation, revision, due_ms, boot, seal, space,"
      " (SELECT count(*) FROM main.fence_shard_v1 d WHERE d.space = s.space"
      " AND d.shard BETWEEN 0 AND s.shards - 1) <> s.shards"
      " FROM main.fence_shard_space_v1 s ORDER BY space",
-     Problem::spaces_unreadable, Problem::space_changed, Problem::space_shards, 9},
-    {"SELECT executor, writer, address, tenure, deadline_ms, replacements, replaced_ms, seal, "
-     "space,"
+     problems.spaces_unreadable, verify_space},
+    {"SELECT executor, writer, address, tenure, deadline_ms, replacements, replaced_ms, seal,"
+     " space,"
      " NOT EXISTS (SELECT 1 FROM main.fence_shard_space_v1 s WHERE s.space = e.space)"
      " FROM main.fence_executor_v1 e ORDER BY space, rowid",
-     Problem::executors_unreadable, Problem::executor_changed, Problem::executor_space, 8},
+     problems.executors_unreadable, verify_executor},
     {"SELECT shard, epoch, seen, owner, writer, next, since_ms, seal, space,"
      " NOT EXISTS (SELECT 1 FROM main.fence_shard_space_v1 s WHERE s.space = d.space"
      " AND d.shard BETWEEN 0 AND s.shards - 1)"
@@ -34,53 +62,11 @@ constexpr PhaseRule rules[] = {
      " OR (next IS NOT NULL AND NOT EXISTS (SELECT 1 FROM main.fence_executor_v1 e"
      " WHERE e.space = d.space AND e.executor = d.next))"
      " FROM main.fence_shard_v1 d ORDER BY space, shard",
-     Problem::shards_unreadable, Problem::shard_changed, Problem::shard_related, 8},
+     problems.shards_unreadable, verify_shard},
 };
 
 }  // namespace
 
-const char* ShardWalk::sql_of(ShardPhase phase) noexcept {
-  return rules[static_cast<size_t>(phase)].sql;
-}
-
-Problem ShardWalk::unreadable_of(ShardPhase phase) noexcept {
-  return rules[static_cast<size_t>(phase)].unreadable;
-}
-
-void ShardWalk::judge(VerifyReport* report) noexcept {
-  const PhaseRule& rule = rules[static_cast<size_t>(current)];
-  sqlite3_stmt* row = walk.row();
-  std::string_view space;
-  Maybe<int64_t> number;
-  const bool named = read_text(row, rule.columns, &space) && check_name(space) == NameFault::none;
-  report->begin(named ? space : std::string_view(), {});
-  bool sound = false;
-  switch (current) {
-    case ShardPhase::spaces: {
-      StoredSpace stored;
-      sound = take_space(row, context_->seal_key, &stored);
-      break;
-    }
-    case ShardPhase::executors: {
-      Executor executor;
-      sound = take_executor(row, context_->seal_key, space, &executor);
-      break;
-    }
-    case ShardPhase::shards: {
-      StoredShard shard;
-      int64_t known = 0;
-      sound = take_shard(row, context_->seal_key, space, &shard);
-      number = read_integer(row, 0, &known) && known >= 0 ? Maybe<int64_t>(known) : number;
-      break;
-    }
-    case ShardPhase::done:
-      break;
-  }
-  if ((!sound && context_->seals_known) || !named) {
-    report->add(rule.changed, number);  // and so is what it belongs to, perhaps
-  } else if (sqlite3_column_int(row, rule.columns + 1) != 0) {
-    report->add(rule.related, number);
-  }
-}
+std::span<const TableCheck> shard_tables() { return tables; }
 
 }  // namespace fence

@@ -1,15 +1,15 @@
-#include <cstring>
+#include "sqlite_ext/diagnose/verify_walk.h"
 
-#include "sqlite_ext/base/arena.h"
-#include "sqlite_ext/base/row.h"
+#include <compare>
+
+#include "sqlite_ext/diagnose/columns.h"
 #include "sqlite_ext/diagnose/verify_key.h"
-#include "sqlite_ext/engine/connection.h"
 
 namespace fence {
 
 namespace {
 
-// i: the row as the index has it, t: as the table has it. %s: the range.
+// The row is i as the index has it, and t as the table has it.
 constexpr const char* records_sql =
     "SELECT i.namespace, i.key, i.namespace, i.key, t.namespace, t.key, t.epoch, t.writer,"
     " t.deleted_at, t.tail, t.tail_seal, t.trimmed, t.trim_seal, t.late_sum, t.reset_last,"
@@ -24,145 +24,122 @@ constexpr const char* values_sql =
     " t.value, t.seal, i.name FROM main.fence_value_v1 i LEFT JOIN main.fence_value_v1 t"
     " ON t.rowid = i.rowid WHERE %s ORDER BY i.namespace, i.key, i.name";
 
-// A name's bytes in the encoding of the file: indexes are in their order. (As text they
-// would be converted.)
-std::string_view raw_bytes(sqlite3_stmt* row, int column) noexcept {
-  const auto* data = static_cast<const char*>(sqlite3_column_blob(row, column));
-  const auto size = static_cast<size_t>(sqlite3_column_bytes(row, column));
-  return data == nullptr ? std::string_view() : std::string_view(data, size);
-}
+// These are in the order in which SQLite sorts them.
+enum class Kind : unsigned char { null, number, text, blob };
 
-bool is_number(int type) noexcept { return type == SQLITE_INTEGER || type == SQLITE_FLOAT; }
-
-// SQLite's order of types.
-int rank_of(int type) noexcept {
-  return type == SQLITE_NULL ? 0 : is_number(type) ? 1 : type == SQLITE_TEXT ? 2 : 3;
-}
-
-int compare(sqlite3_stmt* left, sqlite3_stmt* right, int column) noexcept {
-  const int left_type = sqlite3_column_type(left, column);
-  const int right_type = sqlite3_column_type(right, column);
-  const int order = rank_of(left_type) - rank_of(right_type);
-  if (order != 0 || left_type == SQLITE_NULL) {
-    return order;
+Kind kind_of(int type) {
+  switch (type) {
+    case SQLITE_NULL:
+      return Kind::null;
+    case SQLITE_TEXT:
+      return Kind::text;
+    case SQLITE_BLOB:
+      return Kind::blob;
+    default:
+      return Kind::number;
   }
-  if (is_number(left_type)) {
-    const double difference =
-        sqlite3_column_double(left, column) - sqlite3_column_double(right, column);
-    return difference < 0 ? -1 : difference > 0 ? 1 : 0;
-  }
-  return raw_bytes(left, column).compare(raw_bytes(right, column));
 }
 
-bool comes_before(sqlite3_stmt* left, sqlite3_stmt* right) noexcept {
-  const int order = compare(left, right, walk_raw_namespace);
-  return order < 0 || (order == 0 && compare(left, right, walk_raw_key) < 0);
+double number_at(const Row& row, int column) {
+  return kind_of(row.type(column)) == Kind::number ? sqlite3_column_double(row.statement(), column)
+                                                   : 0;
+}
+
+// Returns a name's bytes in the encoding of the file, by which its indexes are ordered. As a text
+// they would be converted.
+std::string_view bytes_at(const Row& row, int column) {
+  return kind_of(row.type(column)) >= Kind::text ? row.blob(column) : std::string_view();
+}
+
+std::partial_ordering compare(const Row& left, const Row& right, int column) {
+  const Kind kind = kind_of(left.type(column));
+  if (const Kind other = kind_of(right.type(column)); kind != other) {
+    return kind <=> other;
+  }
+  if (kind == Kind::number) {
+    return number_at(left, column) <=> number_at(right, column);
+  }
+  return bytes_at(left, column) <=> bytes_at(right, column);
+}
+
+bool comes_before(const Row& left, const Row& right) {
+  const std::partial_ordering order = compare(left, right, walk_raw_namespace);
+  return std::is_lt(std::is_eq(order) ? compare(left, right, walk_raw_key) : order);
 }
 
 }  // namespace
 
-bool RawName::copy(sqlite3_stmt* row, int column) noexcept {
-  type_ = sqlite3_column_type(row, column);
-  number_ = is_number(type_) ? sqlite3_column_double(row, column) : 0;
-  const std::string_view bytes = rank_of(type_) > 1 ? raw_bytes(row, column) : std::string_view();
+void RawName::copy(Call& call, const Row& row, int column) {
+  type_ = row.type(column);
+  number_ = number_at(row, column);
+  const std::string_view bytes = bytes_at(row, column);
   if (bytes.size() > capacity_) {
     void* grown = sqlite3_realloc64(bytes_, bytes.size());
     if (grown == nullptr) {
-      return false;
+      return call.require_memory(false);
     }
     bytes_ = static_cast<char*>(grown);
     capacity_ = bytes.size();
   }
-  size_ = bytes.size();
-  copy_bytes(bytes, bytes_);
-  return true;
+  size_ = copy_bytes(bytes, bytes_).size();
 }
 
-bool RawName::is(sqlite3_stmt* row, int column) const noexcept {
-  if (sqlite3_column_type(row, column) != type_) {
+bool RawName::is(const Row& row, int column) const {
+  if (row.type(column) != type_) {
     return false;
   }
-  return rank_of(type_) > 1 ? raw_bytes(row, column) == std::string_view(bytes_, size_)
-                            : !is_number(type_) || sqlite3_column_double(row, column) == number_;
+  return kind_of(type_) >= Kind::text ? row.blob(column) == std::string_view(bytes_, size_)
+                                      : number_at(row, column) == number_;
 }
 
-bool KeyWalk::start(Connection* connection, const VerifyRange& range, Failure* failure) noexcept {
-  const bool started = records_.start(connection, records_sql, range, failure) &&
-                       entries_.start(connection, entries_sql, range, failure) &&
-                       values_.start(connection, values_sql, range, failure);
-  context_->records_read = records_.readable();
-  context_->entries_read = entries_.readable();
-  return started;
+void KeyWalk::start(Call& call, const VerifyRange& range) {
+  records_.start(call, records_sql, range);
+  entries_.start(call, entries_sql, range);
+  values_.start(call, values_sql, range);
 }
 
-sqlite3_stmt* KeyWalk::first_row() const noexcept {
-  sqlite3_stmt* first = nullptr;
+// Returns the walk that stands at the lowest key, or null if all have ended.
+const Walk* KeyWalk::first_walk() const {
+  const Walk* first = nullptr;
   for (const Walk* walk : {&records_, &entries_, &values_}) {
-    if (walk->at_row() && (first == nullptr || comes_before(walk->row(), first))) {
-      first = walk->row();
+    if (walk->at_row() && (first == nullptr || comes_before(*walk, *first))) {
+      first = walk;
     }
   }
   return first;
 }
 
-bool KeyWalk::belongs(const Walk& walk) const noexcept {
-  return walk.at_row() && ns_.is(walk.row(), walk_raw_namespace) &&
-         key_.is(walk.row(), walk_raw_key);
+bool KeyWalk::is_at_key(const Walk& walk) const {
+  return walk.at_row() && ns_.is(walk, walk_raw_namespace) && key_.is(walk, walk_raw_key);
 }
 
-template <typename Take>
-bool KeyWalk::take_all(Walk* walk, Take take, Failure* failure) noexcept {
-  while (belongs(*walk)) {
-    take(walk->row());
-    if (!walk->advance(failure)) {
-      return false;
-    }
-  }
-  // A walk may come to an early end in a damaged file: what it has not met is not missing.
-  context_->records_read = records_.readable();
-  context_->entries_read = entries_.readable();
-  return true;
-}
-
-VerifyStep KeyWalk::next(VerifyReport* report, Failure* failure) noexcept {
-  sqlite3_stmt* first = first_row();
+bool KeyWalk::next(Call& call, const Maybe<SealKey>& seal_key, VerifyReport& report) {
+  const Walk* first = first_walk();
   if (first == nullptr) {
-    return report_unreadable(report);
+    report.begin();
+    report.expect(records_.readable(), problems.records_unreadable);
+    report.expect(entries_.readable(), problems.entries_unreadable);
+    report.expect(values_.readable(), problems.values_unreadable);
+    return false;
   }
-  if (!ns_.copy(first, walk_raw_namespace) || !key_.copy(first, walk_raw_key)) {
-    failure->out_of_memory();
-    return VerifyStep::failed;
+  ns_.copy(call, *first, walk_raw_namespace);
+  key_.copy(call, *first, walk_raw_key);
+  report.begin(text_at(*first, walk_namespace), text_at(*first, walk_key));
+  // A walk may come to an early end in a damaged file. What it has not met is not missing.
+  KeyCheck check(seal_key, records_.readable(), report);
+  for (; call.ok() && is_at_key(records_); records_.advance(call)) {
+    check.take_record(records_);
   }
-  std::string_view ns;
-  std::string_view key;
-  read_text(first, walk_namespace, &ns);
-  read_text(first, walk_key, &key);
-  check_.begin(ns, key, report);
-  const bool done = take_all(
-                        &records_, [&](sqlite3_stmt* row) { check_.take_record(row); }, failure) &&
-                    take_all(
-                        &entries_, [&](sqlite3_stmt* row) { check_.take_entry(row); }, failure) &&
-                    take_all(
-                        &values_, [&](sqlite3_stmt* row) { check_.take_value(row); }, failure);
-  check_.finish();
-  return done ? VerifyStep::found : VerifyStep::failed;
-}
-
-VerifyStep KeyWalk::report_unreadable(VerifyReport* report) noexcept {
-  if (unreadable_reported_) {
-    return VerifyStep::done;
+  for (; call.ok() && is_at_key(entries_); entries_.advance(call)) {
+    check.take_entry(entries_);
   }
-  unreadable_reported_ = true;
-  report->begin({}, {});
-  const auto add = [report](const Walk& walk, Problem problem) {
-    if (!walk.readable()) {
-      report->add(problem);
-    }
-  };
-  add(records_, Problem::records_unreadable);
-  add(entries_, Problem::entries_unreadable);
-  add(values_, Problem::values_unreadable);
-  return VerifyStep::found;
+  for (; call.ok() && is_at_key(values_); values_.advance(call)) {
+    check.take_value(values_);
+  }
+  if (entries_.readable()) {
+    check.check_log_complete();
+  }
+  return true;
 }
 
 }  // namespace fence

@@ -1,7 +1,7 @@
 #include "sqlite_ext/engine/clock.h"
 
 #include "core/base/layer.h"
-#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/call.h"
 
 namespace fence {
 
@@ -38,26 +38,21 @@ bool parse_boot_id(std::string_view text, BootId* boot) noexcept {
 
 }  // namespace
 
-bool read_boot_id(Connection* connection, BootId* boot, Failure* failure) noexcept {
-  BootId* known = &connection->boot;
-  if (*known == BootId()) {
+BootId read_boot_id(Call& call) {
+  BootId& known = call.connection()->boot;
+  if (known == BootId() && call.ok()) {
     BootText text;
     BootId found;
-    if (!parse_boot_id(read_boot_text(text), &found)) {
-      failure->refuse(no_boot_id);
-      return false;
-    }
-    *known = found;
+    call.require(parse_boot_id(read_boot_text(text), &found), no_boot_id);
+    known = call.ok() ? found : BootId();
   }
-  *boot = *known;
-  return true;
+  return known;
 }
 
 namespace {
 
 // The value of a column that holds as many bytes as the mark.
-template <typename Mark>
-bool read_mark(sqlite3_value* value, Mark* mark) noexcept {
+bool read_mark(sqlite3_value* value, Mark auto* mark) noexcept {
   const void* bytes = sqlite3_value_blob(value);
   const bool whole =
       bytes != nullptr && sqlite3_value_bytes(value) == static_cast<int>(sizeof mark->bytes);
@@ -73,11 +68,11 @@ void clock_of_views(sqlite3_context* context, int count, sqlite3_value** values)
     ++connection->probe.functions;
     return;
   }
-  BootId here;
   BootId boot;
   FileMark file;
-  Failure unknown;
-  if (read_boot_id(connection, &here, &unknown) && read_mark(values[0], &boot) && boot == here &&
+  Call call(connection);
+  const BootId here = read_boot_id(call);
+  if (call.ok() && read_mark(values[0], &boot) && boot == here &&
       (count == 1 || (read_mark(values[1], &file) && is_open_here(connection, file)))) {
     sqlite3_result_int64(context, boot_ms());
   }

@@ -8,14 +8,14 @@
 
 #include "sqlite_ext/base/platform.h"
 #include "sqlite_ext/base/seal.h"
-#include "sqlite_ext/engine/failure.h"
 
 namespace fence {
 
+class Call;
 struct Connection;
 
 // Which life of the machine this is. ZF012 where that cannot be found out.
-bool read_boot_id(Connection* connection, BootId* boot, Failure* failure) noexcept;
+BootId read_boot_id(Call& call);
 
 // fence_clock_v1(boot[, file]): boot_ms() of that life of the machine; NULL in another one, and
 // where no such file is open. For the views.

@@ -1,9 +1,6 @@
 #include "sqlite_ext/engine/connection.h"
 
-#include "core/base/layer.h"
 #include "sqlite_ext/base/host.h"
-#include "sqlite_ext/engine/durability.h"
-#include "sqlite_ext/engine/guard.h"
 
 namespace fence {
 
@@ -14,17 +11,15 @@ namespace {
 class ProbeScope {
  public:
   ProbeScope(Connection* connection, const char* sql, bool run) noexcept
-      : connection_(connection), outer_armed_(connection->armed) {
+      : connection_(connection), armed_(connection) {
     connection->probe = Probe();
     connection->probe.active = true;
-    connection->armed = true;
     sqlite3_prepare_v2(connection->db, sql, -1, &statement_, nullptr);
     while (run && statement_ != nullptr && sqlite3_step(statement_) == SQLITE_ROW) {
     }
   }
   ~ProbeScope() {
     sqlite3_finalize(statement_);
-    connection_->armed = outer_armed_;
     connection_->probe.active = false;
   }
   ProbeScope(const ProbeScope&) = delete;
@@ -35,7 +30,7 @@ class ProbeScope {
 
  private:
   Connection* connection_;
-  bool outer_armed_;
+  Armed armed_;
   sqlite3_stmt* statement_ = nullptr;
 };
 
@@ -61,18 +56,11 @@ Found find_table(Connection* connection, const char* schema, const char* name) n
   return probe.found().modules > 0 ? Found::own : Found::foreign;
 }
 
-namespace reasons {
-const Reason nested_call = {
-    Code::configuration, "cannot call a Fence function from inside another one",
-    "do not call Fence from triggers, hooks or functions that run during a Fence call"};
-}  // namespace reasons
-
 void close_side(Connection* connection) noexcept {
   if (Connection* side = connection->side) {
     connection->side = nullptr;
     sqlite3_close(side->db);
-    side->~Connection();
-    sqlite3_free(side);
+    free_connection(side);
   }
 }
 
@@ -81,43 +69,11 @@ void release_connection(void* connection) noexcept {
   if (--released->references == 0) {
     if (released->authorizer) {
       // Not at the end of the connection only: an application can delete functions.
-      switch_authorizer(released, false);
+      sqlite3_set_authorizer(released->db, nullptr, nullptr);
     }
     close_side(released);
-    released->~Connection();
-    sqlite3_free(released);
+    free_connection(released);
     leave_host();
-  }
-}
-
-CallScope::CallScope(Connection* connection, Failure* failure, WhenDoomed when_doomed,
-                     Intent intent) noexcept
-    : connection_(connection),
-      failure_(failure),
-      intent_(intent),
-      marked_(!connection->in_call),
-      limits_(connection->db),
-      own_writes_(connection),
-      last_rowid_(sqlite3_last_insert_rowid(connection->db)) {
-  if (!marked_) {
-    failure->refuse(reasons::nested_call);
-    return;
-  }
-  connection->in_call = true;
-  connection->writes.begin_call(connection);
-  return_synchronous(connection);
-  settle_defensive(connection);
-  prepare_transaction_table(connection);
-  entered_ = when_doomed == WhenDoomed::answered || check_not_doomed(connection, failure);
-}
-
-CallScope::~CallScope() {
-  if (intent_ == Intent::acts && failure_->dooms()) {
-    connection_->evidence.keep(failure_->refusal());
-  }
-  if (marked_) {
-    connection_->in_call = false;
-    sqlite3_set_last_insert_rowid(connection_->db, last_rowid_);
   }
 }
 

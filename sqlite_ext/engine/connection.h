@@ -7,6 +7,7 @@
 #include "core/base/recent_answers.h"
 #include "sqlite_ext/base/seal.h"
 #include "sqlite_ext/base/sqlite.h"
+#include "sqlite_ext/engine/asserted_keys.h"
 #include "sqlite_ext/engine/clock.h"
 #include "sqlite_ext/engine/defensive.h"
 #include "sqlite_ext/engine/delegation_seal.h"
@@ -16,10 +17,6 @@
 #include "sqlite_ext/engine/journal.h"
 #include "sqlite_ext/engine/statements.h"
 #include "sqlite_ext/engine/wal_index.h"
-#include "sqlite_ext/protect/protected_tables.h"
-#include "sqlite_ext/txn/application_writes.h"
-#include "sqlite_ext/txn/loan.h"
-#include "sqlite_ext/txn/transaction.h"
 
 namespace fence {
 
@@ -52,21 +49,33 @@ struct ShardNames {
   char address[longest_name];
 };
 
+struct Transaction;
+class ApplicationWrites;
+class Loan;
+class ProtectedTables;
+
 struct Connection {
+  Connection(Transaction& of_txn, ApplicationWrites& of_writes, Loan& of_loan,
+             ProtectedTables& of_protect)
+      : transaction(of_txn), writes(of_writes), loan(of_loan), protected_tables(of_protect) {}
+
+  // These four belong to later folders, so make_connection allocates them.
+  Transaction& transaction;
+  ApplicationWrites& writes;
+  Loan& loan;
+  ProtectedTables& protected_tables;
+
   sqlite3* db = nullptr;
-  int references = 0;
+  int references = 1;
 
   sqlite3_stmt* statements[static_cast<size_t>(Sql::count_)] = {};
   bool statements_owned = false;
   Connection* side = nullptr;  // see txn/side_connection.h
 
   Ticket ticket;
-  ProtectedTables protected_tables;
-  Transaction transaction;
-  ApplicationWrites writes;
-  Loan loan;
+  uint64_t own_rows = 0;  // that Fence has written since KnownLogs last looked
   bool transaction_table_tried = false;
-  bool own_transaction = false;  // between begin_own and end_own
+  bool own_transaction = false;  // A write runs in a transaction that Fence has begun for it.
   RecentWriters writers;
   CheckedStorage storage;
   WalIndex wal_index;
@@ -84,12 +93,10 @@ struct Connection {
   int64_t incarnation_seen = 0;
   int64_t counter_seen = 0;
   LockWatch lock_watch;
-  AssertedKeys live_counts;  // see has_room
-  OwedSynchronous owed_synchronous;
+  AssertedKeys live_counts;             // see has_room
+  ChangedSynchronous owed_synchronous;  // see return_synchronous
   // Of the refusal of a call: its space and an address live on while the call fails.
   ShardNames shard_names;
-  // The current call's key, if it is a number. A refusal points here until the call has ended.
-  KeyDigits key_digits;
 
   // Fence's own SQL is running or being prepared (for the authorizer).
   bool armed = false;
@@ -102,45 +109,29 @@ struct Connection {
   bool in_call = false;
 };
 
+// Returns null without memory. These two are defined in entry.cc, which knows all folders.
+Connection* make_connection();
+void free_connection(Connection* connection);
+
 void close_side(Connection* connection) noexcept;
 
 // For the destructors of functions and modules: each holds one reference.
 void release_connection(void* connection) noexcept;
 
-// What a call answers in a doomed transaction: ZF009 at once, whatever else is
-// wrong with it, or (calls that only look) what it answers otherwise.
-enum class WhenDoomed : unsigned char { refused, answered };
+// Whether a transaction of the application is open. A statement that is writing around the call
+// counts, to whatever schema, because the call is then a part of its transaction.
+inline bool in_transaction(sqlite3* db) {
+  return sqlite3_get_autocommit(db) == 0 || sqlite3_txn_state(db, nullptr) == SQLITE_TXN_WRITE;
+}
 
-// Whether a refusal of the call is evidence of somebody who is not the owner and goes on.
-enum class Intent : unsigned char { acts, asks };
+// SQLite numbers main 0 and temp 1. From version 3.39 on, it names a schema without a statement.
+constexpr int first_attached = 2;
+inline bool can_name_schemas() { return sqlite3_libversion_number() >= 3039000; }
 
-// Marks one call; refuses a call from inside another (ZF012). When the call ends with a
-// failure, it is noted for fence_refusals.
-class CallScope {
- public:
-  CallScope(Connection* connection, Failure* failure, WhenDoomed when_doomed = WhenDoomed::refused,
-            Intent intent = Intent::acts) noexcept;
-  ~CallScope();
-  CallScope(const CallScope&) = delete;
-  CallScope& operator=(const CallScope&) = delete;
-
-  bool entered() const noexcept { return entered_; }
-
- private:
-  Connection* connection_;
-  const Failure* failure_;
-  Intent intent_;
-  bool marked_;
-  bool entered_ = false;
-  LimitScope limits_;
-  OwnWrites own_writes_;
-  // Inserting into Fence's tables must not change what the application sees.
-  sqlite3_int64 last_rowid_;
-};
-
-namespace reasons {
-extern const Reason nested_call;
-}  // namespace reasons
+// It is also false if this SQLite cannot tell without a statement.
+inline bool none_attached(sqlite3* db) {
+  return can_name_schemas() && sqlite3_db_name(db, first_attached) == nullptr;
+}
 
 }  // namespace fence
 

@@ -3,7 +3,7 @@
 #include <cstring>
 
 #include "sqlite_ext/base/platform.h"
-#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/call.h"
 
 namespace fence {
 
@@ -50,15 +50,12 @@ void note_main_file(Connection* connection) noexcept {
   }
 }
 
-bool check_file_known(Connection* connection, Failure* failure) noexcept {
+void check_file_known(Call& call) {
   static const Reason moved = {Code::configuration,
                                "database file was moved or deleted before Fence was loaded",
                                "open a new connection to the file"};
-  mark_of_main(connection);
-  if (!connection->file_known) {
-    failure->refuse(moved);
-  }
-  return connection->file_known;
+  mark_of_main(call.connection());
+  call.require(call.connection()->file_known, moved);
 }
 
 // Asked once: a connection never changes its file.
@@ -73,7 +70,6 @@ const FileMark& mark_of_main(Connection* connection) noexcept {
 
 bool is_open_here(Connection* connection, const FileMark& mark) noexcept {
   constexpr int names_schemas = 3039000;  // the first SQLite that does
-  constexpr int first_attached = 2;
   if (mark_of_main(connection) == mark) {
     return true;
   }

@@ -6,12 +6,13 @@
 #include "core/delegation/membership.h"
 #include "core/lease/lease.h"
 #include "sqlite_ext/base/seal.h"
-#include "sqlite_ext/engine/failure.h"
+#include "sqlite_ext/base/sqlite.h"
 
 namespace fence {
 
 // Which file a database lies in, as far as the system can tell.
 
+class Call;
 struct Connection;
 
 // Of its device, its inode and the time at which it came into being: a copy has another one, also
@@ -29,7 +30,7 @@ bool has_moved(sqlite3* db) noexcept;
 void note_main_file(Connection* connection) noexcept;
 
 // ZF012 if that was too late. The file would pass for a copy, whose leases may have ended.
-bool check_file_known(Connection* connection, Failure* failure) noexcept;
+void check_file_known(Call& call);
 
 const FileMark& mark_of_main(Connection* connection) noexcept;
 

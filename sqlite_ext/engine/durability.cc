@@ -1,10 +1,9 @@
 #include "sqlite_ext/engine/durability.h"
 
-#include <cstring>
+#include <charconv>
 
 #include "core/base/layer.h"
-#include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/own_rows.h"
+#include "sqlite_ext/engine/query.h"
 
 namespace fence {
 
@@ -14,169 +13,135 @@ const Reason not_flushed = {
     Code::configuration, "could not raise PRAGMA synchronous to %f, which this call requires",
     "allow that PRAGMA in the application's authorizer, or set it before the call"};
 
-// PRAGMA synchronous: 0 OFF, 1 NORMAL, 2 FULL, 3 EXTRA.
+// These are levels of PRAGMA synchronous, above OFF.
 constexpr int normal = 1;
 constexpr int full = 2;
 constexpr int extra = 3;
 
-bool read_number(Connection* connection, Sql sql, int* number, Failure* failure) noexcept {
-  Use use(connection, sql);
-  if (!use.step()) {
-    failure->pass_on(connection->db, use.rc());
-    return false;
-  }
-  *number = sqlite3_column_int(use.get(), 0);
-  return true;
-}
+int read_pragma(Call& call, Sql pragma) { return static_cast<int>(ask_number(call, pragma)); }
 
-// An authorizer, or memory that runs out, may prevent it.
-void try_synchronous(Connection* connection, int level) noexcept {
-  const bool outer_armed = connection->armed;
-  connection->armed = true;
-  // It takes effect when it is prepared. Without blanks and with a semicolon: blanks
-  // and the end are where SQLite's parser gives up on a connection that was cancelled.
+// An authorizer or a lack of memory may prevent it, and SQLite's answer does not tell.
+void try_synchronous(Connection* connection, int level) {
+  // It takes effect when it is prepared. It has no blanks and ends with a semicolon, because on an
+  // interrupted connection SQLite's parser gives up at a blank or at the end of the text.
   static const char* const texts[] = {
       "PRAGMA\"main\".synchronous=0;", "PRAGMA\"main\".synchronous=1;",
       "PRAGMA\"main\".synchronous=2;", "PRAGMA\"main\".synchronous=3;"};
+  const Armed armed(connection);
   sqlite3_exec(connection->db, texts[level], nullptr, nullptr, nullptr);
-  connection->armed = outer_armed;
 }
 
-// What SQLite answers does not tell whether it took effect.
-bool set_synchronous(Connection* connection, int level) noexcept {
-  int now = 0;
-  Failure unread;
+// Returns whether the level has taken effect.
+bool set_synchronous(Connection* connection, int level) {
   try_synchronous(connection, level);
-  return read_number(connection, Sql::synchronous, &now, &unread) && now == level;
+  Call call(connection);
+  return read_pragma(call, Sql::synchronous) == level && call.ok();
 }
 
-void owe(Connection* connection, int level, int set) noexcept {
-  OwedSynchronous* owed = &connection->owed_synchronous;
-  owed->level = owed->level < 0 ? level : owed->level;
-  owed->instead = set;
+void owe(Connection* connection, const ChangedSynchronous& changed) {
+  ChangedSynchronous& owed = connection->owed_synchronous;
+  owed = {owed.before < 0 ? changed.before : owed.before, changed.set};
 }
 
-// At the end of a scope that has set another level.
-void give_back(Connection* connection, int level, int set) noexcept {
-  if (!set_synchronous(connection, level)) {
-    owe(connection, level, set);
+void give_back(Connection* connection, const ChangedSynchronous& changed) {
+  if (changed.before >= 0 && !set_synchronous(connection, changed.before)) {
+    owe(connection, changed);
   }
 }
 
-// Raises the level to *needed. Sets *before only if it was lower.
-bool raise_synchronous(Connection* connection, int* before, int* needed,
-                       Failure* failure) noexcept {
-  int level = 0;
-  JournalMode mode;
+// Returns what has to be restored, even if the call fails.
+ChangedSynchronous raise_synchronous(Call& call) {
   if (!layer(Layer::durable_claim)) {
-    return true;
+    return {};
   }
-  if (!read_number(connection, Sql::synchronous, &level, failure) ||
-      !read_journal_mode(connection, &mode, failure)) {
-    return false;
-  }
+  const int before = read_pragma(call, Sql::synchronous);
   // In mode DELETE the unlink of the journal is the commit, and only EXTRA syncs its directory.
-  *needed = std::strcmp(mode.name, "delete") == 0 && layer(Layer::directory_sync) ? extra : full;
-  if (level >= *needed) {
-    return true;
+  const bool unlinks = read_journal_mode(call).is("delete");
+  const int needed = unlinks && layer(Layer::directory_sync) ? extra : full;
+  if (!call.ok() || before >= needed) {
+    return {};
   }
-  *before = level;
-  try_synchronous(connection, *needed);
-  if (!read_number(connection, Sql::synchronous, &level, failure)) {
-    return false;
-  }
-  if (level < *needed) {
+  try_synchronous(call.connection(), needed);
+  if (read_pragma(call, Sql::synchronous) < needed) {
     Refusal refusal;
     refusal.reason = &not_flushed;
-    refusal.fault = *needed == extra ? "EXTRA" : "FULL";
-    failure->refuse(refusal);
+    refusal.fault = needed == extra ? "EXTRA" : "FULL";
+    call.refuse(refusal);
   }
-  return level >= *needed;
+  return {before, needed};
 }
 
 }  // namespace
 
-DurableCommit::DurableCommit(Connection* connection, Failure* failure) noexcept
-    : connection_(connection),
-      ready_(sqlite3_get_autocommit(connection->db) == 0 ||
-             raise_synchronous(connection, &restore_, &needed_, failure)) {}
-
-DurableCommit::~DurableCommit() {
-  if (restore_ >= 0) {
-    give_back(connection_, restore_, needed_);
+DurableCommit::DurableCommit(Call& call) : connection_(call.connection()) {
+  if (sqlite3_get_autocommit(call.db()) != 0) {
+    changed_ = raise_synchronous(call);
   }
 }
 
-bool flush_this_commit(Connection* connection, Failure* failure) noexcept {
-  int before = -1;
-  int needed = 0;
-  const bool raised = raise_synchronous(connection, &before, &needed, failure);
-  if (before >= 0) {
-    owe(connection, before, needed);
+DurableCommit::~DurableCommit() { give_back(connection_, changed_); }
+
+void flush_this_commit(Call& call) {
+  if (const ChangedSynchronous changed = raise_synchronous(call); changed.before >= 0) {
+    owe(call.connection(), changed);
   }
-  return raised;
 }
 
-bool force_flush(Connection* connection, Failure* failure) noexcept {
-  int version = 0;
-  Failure refused;
-  if (layer(Layer::repeat_waits) &&
-      read_number(connection, Sql::user_version, &version, &refused)) {
-    char number[sizeof "-2147483648"];
-    sqlite3_snprintf(sizeof number, number, "%d", version);
-    run_own(connection, "PRAGMA main.user_version = %.*s", number, &refused);
-  }
-  // A repeated call still works under an authorizer that forbids the pragma.
-  if (!refused.failed() || refused.rc() == SQLITE_AUTH) {
-    return true;
-  }
-  *failure = refused;
-  return false;
-}
-
-QuickCommit::QuickCommit(Connection* connection) noexcept : connection_(connection) {
-  // A commit that also cleans up is flushed after all; but others may never commit anything.
-  constexpr int seldom = 8;
-  JournalMode mode;
-  Failure unused;
-  int level = 0;
-  // The level is read first, because at NORMAL it saves reading the journal mode.
-  if (sqlite3_get_autocommit(connection->db) == 0 ||
-      !read_number(connection, Sql::synchronous, &level, &unused) || level <= normal ||
-      !read_journal_mode(connection, &mode, &unused) || std::strcmp(mode.name, "wal") != 0) {
+void force_flush(Call& call) {
+  if (!layer(Layer::repeat_waits)) {
     return;
   }
-  restore_ = level;
-  try_synchronous(connection, normal);
-  // 0: it is off, or the application has a hook of its own in that place, which must stay.
-  if (read_number(connection, Sql::wal_autocheckpoint, &checkpoints_, &unused) &&
-      checkpoints_ > 0 && checkpoints_ < INT32_MAX / seldom) {
-    sqlite3_wal_autocheckpoint(connection->db, checkpoints_ * seldom);
-  } else {
-    checkpoints_ = 0;
+  Attempt attempt(call);
+  char digits[sizeof "-2147483648"];
+  const int version = read_pragma(attempt, Sql::user_version);
+  char* end = std::to_chars(digits, std::end(digits), version).ptr;
+  OneOffQuery(attempt, "PRAGMA main.user_version = %.*s", {digits, end}).run();
+  // A repeated call still works under an authorizer that forbids the pragma.
+  if (attempt.failure().rc() != SQLITE_AUTH) {
+    call.adopt(attempt);
+  }
+}
+
+QuickCommit::QuickCommit(Call& call) : connection_(call.connection()) {
+  // A commit that runs a checkpoint is flushed after all. Checkpoints cannot be left to others, who
+  // may never commit anything.
+  constexpr int seldom = 8;
+  if (sqlite3_get_autocommit(call.db()) == 0) {
+    return;
+  }
+  Attempt attempt(call);
+  // The level is read first, because at NORMAL it saves reading the journal mode.
+  const int before = read_pragma(attempt, Sql::synchronous);
+  if (before <= normal || !read_journal_mode(attempt).is("wal")) {
+    return;
+  }
+  changed_ = {before, normal};
+  try_synchronous(connection_, normal);
+  // At 0 it is off, or the application has a hook of its own in that place, which must stay.
+  const int checkpoints = read_pragma(attempt, Sql::wal_autocheckpoint);
+  if (checkpoints > 0 && checkpoints < INT32_MAX / seldom) {
+    checkpoints_ = checkpoints;
+    sqlite3_wal_autocheckpoint(call.db(), checkpoints * seldom);
   }
 }
 
 QuickCommit::~QuickCommit() {
-  if (restore_ >= 0) {
-    give_back(connection_, restore_, normal);
-  }
+  give_back(connection_, changed_);
   if (checkpoints_ > 0) {
     sqlite3_wal_autocheckpoint(connection_->db, checkpoints_);
   }
 }
 
-void return_synchronous(Connection* connection) noexcept {
-  OwedSynchronous* owed = &connection->owed_synchronous;
-  int now = 0;
-  Failure unread;
-  if (owed->level < 0 || sqlite3_get_autocommit(connection->db) == 0 ||
-      !read_number(connection, Sql::synchronous, &now, &unread)) {
+void return_synchronous(Connection* connection) {
+  ChangedSynchronous& owed = connection->owed_synchronous;
+  if (owed.before < 0 || sqlite3_get_autocommit(connection->db) == 0) {
     return;
   }
-  // Another level: it came back after all, or the application has set it since.
-  if (now != owed->instead || set_synchronous(connection, owed->level)) {
-    *owed = OwedSynchronous();
+  Call call(connection);
+  const int level = read_pragma(call, Sql::synchronous);
+  // Another level means that it came back after all, or that the application has set it since.
+  if (call.ok() && (level != owed.set || set_synchronous(connection, owed.before))) {
+    owed = {};
   }
 }
 

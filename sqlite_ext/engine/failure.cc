@@ -1,12 +1,14 @@
 #include "sqlite_ext/engine/failure.h"
 
 #include <algorithm>
+#include <cstring>
 #include <new>
 
 #include "core/base/escape.h"
 #include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/base/sqlite.h"
 #include "sqlite_ext/engine/clock.h"
+#include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/engine/virtual_table.h"
 
 namespace fence {
@@ -38,6 +40,16 @@ void count(Connection* connection, Code code) noexcept {
 }
 
 }  // namespace
+
+Failure& Failure::operator=(const Failure& other) noexcept {
+  if (this != &other) {
+    rc_ = other.rc_;
+    code_ = other.code_;
+    refusal_ = other.refusal_;
+    std::memcpy(message_, other.message_, std::strlen(other.message_) + 1);
+  }
+  return *this;
+}
 
 void Failure::refuse(const Refusal& refusal) noexcept {
   refusal_ = refusal;
@@ -114,21 +126,19 @@ void Failure::raise(sqlite3_context* context) const noexcept {
     sqlite3_result_error(context, unexplained, -1);
     return;
   }
-  count(static_cast<Connection*>(sqlite3_user_data(context)), code_);
+  count(connection_of(context), code_);
   // The text first: setting it resets the code.
   sqlite3_result_error(context, message_, -1);
   sqlite3_result_error_code(context, rc_);
 }
 
 int Failure::raise(sqlite3_vtab* table) const noexcept {
+  sqlite3_free(table->zErrMsg);
+  table->zErrMsg = sqlite3_mprintf("%s", failed() ? message_ : unexplained);
   if (!failed()) {
-    sqlite3_free(table->zErrMsg);
-    table->zErrMsg = sqlite3_mprintf("%s", unexplained);
     return SQLITE_ERROR;
   }
   count(connection_of(table), code_);
-  sqlite3_free(table->zErrMsg);
-  table->zErrMsg = sqlite3_mprintf("%s", message_);
   return rc_;
 }
 

@@ -16,6 +16,9 @@ class Failure {
  public:
   // Writes nothing into the long message: each row of a protected table makes one of these.
   Failure() noexcept { message_[0] = '\0'; }
+  Failure(const Failure&) = delete;
+  // It copies only the part of the long message that is used.
+  Failure& operator=(const Failure& other) noexcept;
 
   // A refusal. Its names must live as long as this object.
   void refuse(const Refusal& refusal) noexcept;

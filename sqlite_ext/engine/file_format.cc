@@ -1,8 +1,7 @@
 #include "sqlite_ext/engine/file_format.h"
 
 #include "core/base/layer.h"
-#include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/own_rows.h"
+#include "sqlite_ext/engine/query.h"
 
 namespace fence {
 
@@ -31,98 +30,51 @@ const Reason foreign_authorizer = {
     "change the authorizer to allow tables whose names begin with \"fence\""};
 }  // namespace reasons
 
-bool is_utf8_file(Connection* connection, bool* utf8, Failure* failure) noexcept {
-  Use use(connection, Sql::encoding);
-  if (!use.step()) {
-    failure->pass_on(connection->db, use.rc());
-    return false;
-  }
-  *utf8 = sqlite3_stricmp(reinterpret_cast<const char*>(sqlite3_column_text(use.get(), 0)),
-                          "UTF-8") == 0;
-  return true;
+bool is_utf8_file(Call& call) {
+  PlainQuery encoding(call, Sql::encoding);
+  return encoding.expect_row() && sqlite3_stricmp(encoding.text(0).data(), "UTF-8") == 0;
 }
 
-bool find_installed(Connection* connection, Installed* installed, Failure* failure) noexcept {
-  Use use(connection, Sql::installed);
-  if (!use.step()) {
-    failure->pass_on(connection->db, use.rc());
-    return false;
+Installed find_installed(Call& call) {
+  PlainQuery tables(call, Sql::installed);
+  tables.expect_row();
+  // The marker can be created again, but what the six other tables held cannot.
+  if (tables.integer(1) == 6) {
+    return Installed::yes;
   }
-  // The marker can be made anew, what the six others held cannot.
-  const bool any = sqlite3_column_int(use.get(), 0) > 0;
-  const bool whole = sqlite3_column_int(use.get(), 1) == 6;
-  *installed = whole ? Installed::yes : any ? Installed::partly : Installed::no;
-  return true;
+  return tables.integer(0) > 0 ? Installed::partly : Installed::no;
 }
 
-void refuse_unreadable(Connection* connection, int rc, Failure* failure) noexcept {
+void refuse_unreadable(Call& call, int rc) {
   if ((rc & 0xff) == SQLITE_AUTH) {
-    failure->refuse(reasons::foreign_authorizer);
-    return;
+    return call.refuse(reasons::foreign_authorizer);
   }
   if ((rc & 0xff) != SQLITE_ERROR) {
-    failure->pass_on(connection->db, rc);
-    return;
+    return call.pass_on(rc);
   }
   // A table that only a later format has is missing for that reason, and not through damage.
-  if (Use use(connection, Sql::format);
-      use.step() && !check_format(sqlite3_column_int64(use.get(), 0), failure)) {
-    return;
+  Attempt attempt(call);
+  if (const int64_t format = ask_number(attempt, Sql::format); attempt.ok()) {
+    check_format(call, format);
   }
-  Installed installed = Installed::no;
-  if (find_installed(connection, &installed, failure)) {
-    failure->refuse(installed == Installed::no       ? reasons::not_installed
-                    : installed == Installed::partly ? reasons::partly_installed
-                                                     : reasons::write_refused);
-  }
+  const Installed installed = find_installed(call);
+  call.refuse(installed == Installed::no       ? reasons::not_installed
+              : installed == Installed::partly ? reasons::partly_installed
+                                               : reasons::write_refused);
 }
 
-void refuse_missing_row(Connection* connection, int rc, Failure* failure) noexcept {
-  if (rc == SQLITE_OK) {
-    failure->refuse(reasons::partly_installed);
-  } else {
-    refuse_unreadable(connection, rc, failure);
-  }
-}
-
-const Reason* judge_format(int64_t format) noexcept {
+const Reason* judge_format(int64_t format) {
   if (format == file_format || (is_known_format(format) && !layer(Layer::served_format))) {
     return nullptr;
   }
   return is_known_format(format) ? &reasons::older_format : &reasons::unknown_format;
 }
 
-bool check_format(int64_t format, Failure* failure) noexcept {
-  const Reason* reason = judge_format(format);
-  if (reason != nullptr) {
-    failure->refuse(*reason, format);
-  }
-  return reason == nullptr;
-}
+bool marker_stands(Call& call) { return ask_number(call, Sql::marker_stands) == 1; }
 
-bool marker_stands(Connection* connection, bool* stands, Failure* failure) noexcept {
-  Use use(connection, Sql::marker_stands);
-  if (!use.step()) {
-    failure->pass_on(connection->db, use.rc());
-    return false;
-  }
-  *stands = sqlite3_column_int(use.get(), 0) == 1;
-  return true;
-}
-
-bool read_format(Connection* connection, int64_t* format, Failure* failure) noexcept {
-  Use use(connection, Sql::format);
-  if (use.step()) {
-    *format = sqlite3_column_int64(use.get(), 0);
-    return true;
-  }
-  refuse_missing_row(connection, use.rc(), failure);
-  return false;
-}
-
-bool check_installed(Connection* connection, Failure* failure) noexcept {
-  int64_t format = 0;
-  return read_format(connection, &format, failure) && check_format(format, failure);
+int64_t read_format(Call& call) {
+  Query control(call, Sql::format);
+  return control.expect_row() ? control.integer(0) : 0;
 }
 
 }  // namespace fence

@@ -13,8 +13,6 @@ inline Connection* connection_of(sqlite3_context* context) noexcept {
   return static_cast<Connection*>(sqlite3_user_data(context));
 }
 
-int register_functions(Connection* connection) noexcept;
-
 // The virtual tables: INSERT INTO fenced_append, oplog_read(…), oplog_keys(…), fence_verify(…),
 // delegation_pending(…), fence_doctor, fence_refusals, fence_stat, and the marker that makes
 // Fence's own tables shadow tables. Their names on the connection, which a table of the same name
@@ -31,14 +29,14 @@ constexpr const char* module_names[] = {"fenced_append",
                                         "delegation_pending",
                                         "fence_main_transaction"};
 
-int register_append_table(Connection* connection) noexcept;
-int register_read_table(Connection* connection) noexcept;
-int register_keys_table(Connection* connection) noexcept;
-int register_marker_table(Connection* connection) noexcept;
-int register_verify_table(Connection* connection) noexcept;
-int register_evidence_tables(Connection* connection) noexcept;
-int register_doctor_table(Connection* connection) noexcept;
-int register_pending_table(Connection* connection) noexcept;
+int register_append_table(Connection* connection);
+int register_read_table(Connection* connection);
+int register_keys_table(Connection* connection);
+int register_marker_table(Connection* connection);
+int register_verify_table(Connection* connection);
+int register_evidence_tables(Connection* connection);
+int register_doctor_table(Connection* connection);
+int register_pending_table(Connection* connection);
 
 }  // namespace fence
 

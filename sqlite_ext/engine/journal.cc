@@ -4,7 +4,7 @@
 #include <initializer_list>
 
 #include "core/base/layer.h"
-#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/query.h"
 
 namespace fence {
 
@@ -35,9 +35,9 @@ const Reason deleted_wal = {
     "restart the process, and let it open the database's files only through one copy of SQLite, "
     "because closing any other descriptor drops its locks"};
 
-const char* file_name(sqlite3* db) noexcept { return sqlite3_db_filename(db, "main"); }
+const char* file_name(sqlite3* db) { return sqlite3_db_filename(db, "main"); }
 
-bool vfs_has_no_locks(sqlite3* db) noexcept {
+bool vfs_has_no_locks(sqlite3* db) {
   char* name = nullptr;
   if (sqlite3_file_control(db, "main", SQLITE_FCNTL_VFSNAME, &name) != SQLITE_OK ||
       name == nullptr) {
@@ -52,33 +52,32 @@ bool vfs_has_no_locks(sqlite3* db) noexcept {
 
 }  // namespace
 
-const sqlite3_file* open_journal(sqlite3* db) noexcept {
+const sqlite3_file* open_journal(sqlite3* db) {
   sqlite3_file* file = nullptr;
   sqlite3_file_control(db, nullptr, SQLITE_FCNTL_JOURNAL_POINTER, &file);
   return file != nullptr && file->pMethods != nullptr ? file : nullptr;
 }
 
-bool read_journal_mode(Connection* connection, JournalMode* mode, Failure* failure) noexcept {
-  Use use(connection, Sql::journal_mode);
-  const unsigned char* name = use.step() ? sqlite3_column_text(use.get(), 0) : nullptr;
-  if (name == nullptr) {
-    failure->pass_on(connection->db, use.rc());
-    return false;
+JournalMode read_journal_mode(Call& call) {
+  JournalMode mode;
+  PlainQuery pragma(call, Sql::journal_mode);
+  if (pragma.expect_row() && pragma.text(0).data() == nullptr) {
+    call.pass_on(SQLITE_OK);  // An authorizer has hidden it.
   }
-  TextSink(mode->name, sizeof mode->name).put(reinterpret_cast<const char*>(name));
-  return true;
+  TextSink(mode.name, sizeof mode.name).put(pragma.text(0));
+  return mode;
 }
 
-bool opened_without_locks(Connection* connection) noexcept {
+bool opened_without_locks(Connection* connection) {
   return sqlite3_uri_boolean(file_name(connection->db), "nolock", 0) != 0 ||
          vfs_has_no_locks(connection->db);
 }
 
-bool opened_as_immutable(Connection* connection) noexcept {
+bool opened_as_immutable(Connection* connection) {
   return sqlite3_uri_boolean(file_name(connection->db), "immutable", 0) != 0;
 }
 
-const Reason* storage_fault(Connection* connection, const JournalMode& mode) noexcept {
+const Reason* storage_fault(Connection* connection, const JournalMode& mode) {
   const char* name = file_name(connection->db);
   if (!layer(Layer::storage_check) || name == nullptr || *name == '\0') {
     return nullptr;
@@ -87,7 +86,7 @@ const Reason* storage_fault(Connection* connection, const JournalMode& mode) noe
   if (has_moved(connection->db) && layer(Layer::file_moved)) {
     return &moved_file;
   }
-  if (std::strcmp(mode.name, "wal") == 0 && connection->wal_index.is_deleted(connection)) {
+  if (mode.is("wal") && connection->wal_index.is_deleted(connection)) {
     return &deleted_wal;
   }
   if (opened_without_locks(connection)) {
@@ -96,31 +95,30 @@ const Reason* storage_fault(Connection* connection, const JournalMode& mode) noe
   if (opened_as_immutable(connection)) {
     return &reasons::immutable_file;
   }
-  if (std::strcmp(mode.name, "off") == 0) {
+  if (mode.is("off")) {
     return &reasons::no_journal;
   }
-  if (std::strcmp(mode.name, "memory") == 0) {
+  if (mode.is("memory")) {
     return &reasons::memory_journal;
   }
   return nullptr;
 }
 
-bool check_storage(Connection* connection, Failure* failure) noexcept {
-  return connection->storage.check(connection, failure);
-}
-
-bool check_wal_at_commit(Connection* connection, Failure* failure) noexcept {
-  WalIndex& index = connection->wal_index;
-  if (layer(Layer::wal_at_commit) && index.is_watched() &&
-      sqlite3_txn_state(connection->db, "main") == SQLITE_TXN_WRITE &&
-      index.is_deleted(connection)) {
-    failure->refuse(deleted_wal);
-    return false;
+void check_storage(Call& call) {
+  if (call.ok()) {
+    call.connection()->storage.check(call);
   }
-  return true;
 }
 
-void check_wal_at_close(Connection* connection) noexcept {
+void check_wal_at_commit(Call& call) {
+  WalIndex& index = call.connection()->wal_index;
+  if (call.ok() && layer(Layer::wal_at_commit) && index.is_watched() &&
+      sqlite3_txn_state(call.db(), "main") == SQLITE_TXN_WRITE) {
+    call.require(!index.is_deleted(call.connection()), deleted_wal);
+  }
+}
+
+void check_wal_at_close(Connection* connection) {
   // A waiting call may have checked only its side connection, which shares the index.
   for (const Connection* one : {connection, connection->side}) {
     if (layer(Layer::wal_at_close) && one != nullptr &&
@@ -130,29 +128,25 @@ void check_wal_at_close(Connection* connection) noexcept {
   }
 }
 
-bool CheckedStorage::check(Connection* connection, Failure* failure) noexcept {
-  const sqlite3_file* file = open_journal(connection->db);
-  if (wal_ != nullptr && !has_moved(connection->db) &&
+void CheckedStorage::check(Call& call) {
+  Connection* connection = call.connection();
+  const sqlite3_file* file = open_journal(call.db());
+  if (wal_ != nullptr && !has_moved(call.db()) &&
       ((file == wal_ && file->pMethods == methods_) || !layer(Layer::wal_left)) &&
       !connection->wal_index.is_deleted(connection)) {
-    // Resets it: left unfinished by the application, it would stand in the way of every COMMIT.
+    // This resets the pragma. If the application had left it unfinished, no COMMIT would succeed.
     const Use unasked(connection, Sql::journal_mode);
-    return true;
+    return;
   }
   *this = CheckedStorage();
-  JournalMode mode;
-  if (!read_journal_mode(connection, &mode, failure)) {
-    return false;
+  const JournalMode mode = read_journal_mode(call);
+  if (call.ok()) {
+    call.check(storage_fault(connection, mode));
   }
-  if (const Reason* fault = storage_fault(connection, mode)) {
-    failure->refuse(*fault);
-    return false;
-  }
-  wal_named_ = std::strcmp(mode.name, "wal") == 0;
-  return true;
+  wal_named_ = call.ok() && mode.is("wal");
 }
 
-void CheckedStorage::opened(sqlite3* db) noexcept {
+void CheckedStorage::opened(sqlite3* db) {
   if (wal_named_) {
     wal_named_ = false;
     wal_ = open_journal(db);

@@ -107,10 +107,10 @@ FENCE_STATEMENT(entries,  // the entries of a key
     " WHERE namespace = +?1 AND key = +?2 ORDER BY idx")
 FENCE_STATEMENT(trimmed_seals,  // the seals of its entries up to an idx
     "SELECT late, seal FROM main.fence_oplog_v1"
-    " WHERE namespace = +?1 AND key = +?2 AND idx <= ?3 ORDER BY idx")
-FENCE_STATEMENT(idxs,  // their idx
-    "SELECT idx FROM main.fence_oplog_v1 WHERE namespace = +?1 AND key = +?2 AND idx <= ?3"
-    " ORDER BY idx")
+    " WHERE namespace = +?1 AND key = +?2 AND idx <= +?3 ORDER BY idx")
+FENCE_STATEMENT(entry_sizes,  // their idx, rowid and size
+    "SELECT idx, rowid, length(payload) FROM main.fence_oplog_v1"
+    " WHERE namespace = +?1 AND key = +?2 AND idx <= +?3 ORDER BY idx")
 FENCE_STATEMENT(value_names,  // the names of its values
     "SELECT name FROM main.fence_value_v1 WHERE namespace = +?1 AND key = +?2 ORDER BY name")
 FENCE_STATEMENT(purgeable,  // the keys of a namespace deleted before a time, so many at most
@@ -125,6 +125,9 @@ FENCE_STATEMENT(insert_entries,  // entry_group of them
     " VALUES " FOUR(FOUR(FOUR("(?1,?2,?3,?4,?5,?,?,?)"))))
 FENCE_STATEMENT(delete_entry,
     "DELETE FROM main.fence_oplog_v1 WHERE namespace = +?1 AND key = +?2 AND idx = +?3")
+FENCE_STATEMENT(delete_entries,
+    "DELETE FROM main.fence_oplog_v1"
+    " WHERE namespace = +?1 AND key = +?2 AND idx BETWEEN +?3 AND +?4")
 FENCE_STATEMENT(insert_record,
     "INSERT INTO main.fence_meta_v1(namespace, key, epoch, writer, deleted_at, tail, tail_seal,"
     " trimmed, trim_seal, late_sum, reset_last, published, seal)"

@@ -1,5 +1,7 @@
 #include "sqlite_ext/engine/statements.h"
 
+#include <utility>
+
 #include "core/base/layer.h"
 #include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/virtual_table.h"
@@ -13,7 +15,6 @@ constexpr const char* texts[] = {
 #include "sqlite_ext/engine/statement_list.h"
 #undef FENCE_STATEMENT
 };
-static_assert(entry_group == 4 * 4 * 4, "the rows of Sql::insert_entries");
 
 // Connects the owner once; without it nothing is cached, since a cached
 // statement would keep sqlite3_close from working. SQLITE_OK, or why not: it may be
@@ -54,9 +55,10 @@ struct OwnerTable : VirtualTable {
 
 }  // namespace
 
-Use::Use(Connection* connection, Sql sql) noexcept
-    : connection_(connection), outer_armed_(connection->armed) {
-  connection->armed = true;
+Armed::Armed(Connection* connection)
+    : armed_(connection->armed), before_(std::exchange(armed_, true)) {}
+
+Use::Use(Connection* connection, Sql sql) noexcept : connection_(connection), armed_(connection) {
   sqlite3_stmt*& cached = connection->statements[static_cast<size_t>(sql)];
   if (cached == nullptr) {
     rc_ = connect_owner(connection);
@@ -78,7 +80,6 @@ Use::~Use() {
     sqlite3_reset(statement_);
     sqlite3_clear_bindings(statement_);
   }
-  connection_->armed = outer_armed_;
 }
 
 bool Use::step() noexcept {
@@ -94,10 +95,10 @@ bool Use::step() noexcept {
   return false;
 }
 
-bool Use::run() noexcept {
+int Use::run() noexcept {
   while (step()) {
   }
-  return ready() && rc_ == SQLITE_OK;
+  return rc_;
 }
 
 sqlite3_stmt* Use::lend(Sql sql) noexcept {
@@ -114,15 +115,6 @@ void take_back(Connection* connection, Sql sql, sqlite3_stmt* lent) noexcept {
   sqlite3_reset(lent);
   sqlite3_clear_bindings(lent);
   cached = lent;
-}
-
-bool check_interrupt(Connection* connection, Failure* failure) noexcept {
-  Use use(connection, Sql::nothing);
-  if (use.step()) {
-    return true;
-  }
-  failure->pass_on(connection->db, use.rc());
-  return false;
 }
 
 void drop_statements(Connection* connection) noexcept {

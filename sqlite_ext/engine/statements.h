@@ -3,7 +3,6 @@
 #define FENCE_SQLITE_EXT_STATEMENTS_H
 
 #include "sqlite_ext/base/sqlite.h"
-#include "sqlite_ext/engine/failure.h"
 
 namespace fence {
 
@@ -16,8 +15,21 @@ enum class Sql : unsigned char {
   count_,
 };
 
-// A prepared statement that is reset, and its bindings forgotten, at the end of
-// the scope. While it exists the authorizer knows that Fence itself is at work.
+// While it exists, the authorizer knows that Fence itself is at work.
+class Armed {
+ public:
+  explicit Armed(Connection* connection);
+  ~Armed() { armed_ = before_; }
+  Armed(const Armed&) = delete;
+  Armed& operator=(const Armed&) = delete;
+
+ private:
+  bool& armed_;
+  bool before_;
+};
+
+// One use of a cached statement, which is Armed. At its end, the statement is reset and its
+// bindings are forgotten. Inside a call, use a Query (query.h), which reports errors.
 class Use {
  public:
   Use(Connection* connection, Sql sql) noexcept;
@@ -34,8 +46,8 @@ class Use {
   // Advances; true when there is a row. When there is none, rc() is SQLITE_OK or
   // the error.
   bool step() noexcept;
-  // Runs to the end without looking at rows; true when it got there.
-  bool run() noexcept;
+  // Runs to the end without looking at rows, and returns rc().
+  int run() noexcept;
   // Takes the statement out of the cache, for a cursor: several may be open at once.
   sqlite3_stmt* lend(Sql sql) noexcept;
 
@@ -43,19 +55,11 @@ class Use {
   Connection* connection_;
   sqlite3_stmt* statement_ = nullptr;
   int rc_ = SQLITE_OK;
-  bool outer_armed_;
+  Armed armed_;
 };
 
 // Caches a statement that was lent, or else finalizes it. It may be nullptr.
 void take_back(Connection* connection, Sql sql, sqlite3_stmt* lent) noexcept;
-
-// Fails after sqlite3_interrupt, for loops that run no statement. It runs one, because
-// sqlite3_is_interrupted needs SQLite 3.41.
-bool check_interrupt(Connection* connection, Failure* failure) noexcept;
-// The same at every 1024th turn of a loop.
-inline bool check_interrupt(Connection* connection, int64_t turn, Failure* failure) noexcept {
-  return turn % 1024 != 1023 || check_interrupt(connection, failure);
-}
 
 // Does a running statement pass test(sqlite3_stmt*, const char* sql)? Its text may be nullptr.
 template <typename Test>
@@ -75,8 +79,6 @@ void drop_statements(Connection* connection) noexcept;
 // Registers the table that owns the statements: sqlite3_close disconnects it
 // before it looks for unfinished statements, so no call to clean up is needed.
 int register_statement_owner(Connection* connection) noexcept;
-
-// Room for Fence's own statements on a connection whose limits are low.
 
 // Raises, for as long as it lives, those limits of sqlite3_limit() that are lower than what
 // Fence's statements and triggers need. An application that runs SQL of others sets some of

@@ -3,12 +3,11 @@
 #ifndef FENCE_SQLITE_EXT_VIRTUAL_TABLE_H
 #define FENCE_SQLITE_EXT_VIRTUAL_TABLE_H
 
+#include <array>
 #include <cstring>
 #include <new>
 
-#include "sqlite_ext/engine/arguments.h"
-#include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/statements.h"
+#include "sqlite_ext/engine/sql_call.h"
 
 namespace fence {
 
@@ -18,61 +17,53 @@ struct TableObject {
   Connection* connection;
 };
 
-inline Connection* connection_of(sqlite3_vtab* table) noexcept {
+inline Connection* connection_of(sqlite3_vtab* table) {
   return reinterpret_cast<TableObject*>(table)->connection;
 }
 
+// A table that has rows derives a cursor of its own from this one.
+struct TableCursor : sqlite3_vtab_cursor {
+  bool at_row = false;
+  int64_t rowid = 0;
+};
+
 // A table that has no rows and takes no writes.
 struct VirtualTable {
+  using Cursor = TableCursor;
+
+  // This is what the query planner is told of a scan.
+  static constexpr int estimated_cost = 1;
+  static constexpr int estimated_rows = 1;
   static constexpr bool direct_only = false;
   static constexpr bool eponymous = true;
 
-  static void connected(Connection*) noexcept {}
-  static void created(sqlite3_vtab*) noexcept {}
-  static void disconnected(Connection*) noexcept {}
+  static void connected(Connection*) {}
+  static void created(sqlite3_vtab*) {}
+  static void disconnected(Connection*) {}
 
-  static int best_index(sqlite3_vtab*, sqlite3_index_info* info) noexcept {
-    info->estimatedCost = 1;
-    info->estimatedRows = 1;
+  static int best_index(sqlite3_vtab*, sqlite3_index_info*) { return SQLITE_OK; }
+  static int filter(sqlite3_vtab_cursor*, int, const char*, int, sqlite3_value**) {
     return SQLITE_OK;
   }
-  static int open(sqlite3_vtab*, sqlite3_vtab_cursor** cursor) noexcept {
-    auto* made = static_cast<sqlite3_vtab_cursor*>(sqlite3_malloc(sizeof **cursor));
-    if (made == nullptr) {
-      return SQLITE_NOMEM;
-    }
-    std::memset(made, 0, sizeof *made);
-    *cursor = made;
-    return SQLITE_OK;
-  }
-  static int close(sqlite3_vtab_cursor* cursor) noexcept {
-    sqlite3_free(cursor);
-    return SQLITE_OK;
-  }
-  static int filter(sqlite3_vtab_cursor*, int, const char*, int, sqlite3_value**) noexcept {
-    return SQLITE_OK;
-  }
-  static int next(sqlite3_vtab_cursor*) noexcept { return SQLITE_OK; }
-  static int eof(sqlite3_vtab_cursor*) noexcept { return 1; }
-  static int column(sqlite3_vtab_cursor*, sqlite3_context*, int) noexcept { return SQLITE_OK; }
-  static int rowid(sqlite3_vtab_cursor*, sqlite3_int64* rowid) noexcept {
-    *rowid = 0;
+  static int next(sqlite3_vtab_cursor*) { return SQLITE_OK; }
+  static int eof(sqlite3_vtab_cursor* base) { return static_cast<Cursor*>(base)->at_row ? 0 : 1; }
+  static int column(sqlite3_vtab_cursor*, sqlite3_context*, int) { return SQLITE_OK; }
+  static int rowid(sqlite3_vtab_cursor* base, sqlite3_int64* rowid) {
+    *rowid = static_cast<Cursor*>(base)->rowid;
     return SQLITE_OK;
   }
   // May CREATE VIRTUAL TABLE make one? Only asked of tables that are not eponymous.
   // names: of the module, the schema and the table, then the arguments.
-  static bool may_create(Connection*, int /*count*/, const char* const* /*names*/) noexcept {
-    return true;
-  }
+  static bool may_create(Connection*, int /*count*/, const char* const* /*names*/) { return true; }
   // May DROP TABLE remove it? Only asked of tables that are not eponymous.
-  static bool may_drop(Connection*, sqlite3_vtab*) noexcept { return true; }
+  static bool may_drop(Connection*, sqlite3_vtab*) { return true; }
   // Leaves the methods for writes and transactions out, or fills them in.
-  static constexpr void complete(sqlite3_module*) noexcept {}
+  static constexpr void complete(sqlite3_module*) {}
 };
 
 template <typename Table>
 int connect_table(sqlite3* db, void* connection, int, const char* const*, sqlite3_vtab** table,
-                  char**) noexcept {
+                  char**) {
   const int rc = sqlite3_declare_vtab(db, Table::columns);
   if (rc != SQLITE_OK) {
     return rc;
@@ -96,15 +87,17 @@ int connect_table(sqlite3* db, void* connection, int, const char* const*, sqlite
 
 // What SQLite calls when a statement that reads the table is prepared.
 template <typename Table>
-int plan_table(sqlite3_vtab* table, sqlite3_index_info* info) noexcept {
+int plan_table(sqlite3_vtab* table, sqlite3_index_info* info) {
   ++connection_of(table)->probe.modules;
+  info->estimatedCost = Table::estimated_cost;
+  info->estimatedRows = Table::estimated_rows;
   return Table::best_index(table, info);
 }
 
 // A function of its own: where xCreate is xConnect, the table is eponymous as well.
 template <typename Table>
 int create_table(sqlite3* db, void* connection, int count, const char* const* arguments,
-                 sqlite3_vtab** table, char** error) noexcept {
+                 sqlite3_vtab** table, char** error) {
   if (!Table::may_create(static_cast<Connection*>(connection), count, arguments)) {
     *error = sqlite3_mprintf("ZF012 configuration: only Fence can create tables with this module");
     return SQLITE_ERROR;
@@ -117,7 +110,7 @@ int create_table(sqlite3* db, void* connection, int count, const char* const* ar
 }
 
 template <typename Table>
-int disconnect_table(sqlite3_vtab* table) noexcept {
+int disconnect_table(sqlite3_vtab* table) {
   Connection* connection = connection_of(table);
   Table::disconnected(connection);
   // A text that SQLite did not ask for: it reads none of xDestroy.
@@ -128,15 +121,33 @@ int disconnect_table(sqlite3_vtab* table) noexcept {
 }
 
 template <typename Table>
-int destroy_table(sqlite3_vtab* table) noexcept {
+int destroy_table(sqlite3_vtab* table) {
   if (!Table::may_drop(connection_of(table), table)) {
     return SQLITE_LOCKED;
   }
   return disconnect_table<Table>(table);
 }
 
+template <typename Cursor>
+int open_cursor(sqlite3_vtab*, sqlite3_vtab_cursor** cursor) {
+  void* memory = sqlite3_malloc(sizeof(Cursor));
+  if (memory == nullptr) {
+    return SQLITE_NOMEM;
+  }
+  *cursor = new (memory) Cursor;
+  return SQLITE_OK;
+}
+
+template <typename Cursor>
+int close_cursor(sqlite3_vtab_cursor* base) {
+  auto* cursor = static_cast<Cursor*>(base);
+  cursor->~Cursor();
+  sqlite3_free(cursor);
+  return SQLITE_OK;
+}
+
 template <typename Table>
-constexpr sqlite3_module make_module() noexcept {
+constexpr sqlite3_module make_module() {
   sqlite3_module made{};
   made.iVersion = 3;
   made.xCreate = Table::eponymous ? nullptr : create_table<Table>;
@@ -144,8 +155,8 @@ constexpr sqlite3_module make_module() noexcept {
   made.xBestIndex = plan_table<Table>;
   made.xDisconnect = disconnect_table<Table>;
   made.xDestroy = destroy_table<Table>;
-  made.xOpen = Table::open;
-  made.xClose = Table::close;
+  made.xOpen = open_cursor<typename Table::Cursor>;
+  made.xClose = close_cursor<typename Table::Cursor>;
   made.xFilter = Table::filter;
   made.xNext = Table::next;
   made.xEof = Table::eof;
@@ -160,119 +171,83 @@ template <typename Table>
 inline constexpr sqlite3_module module_of = make_module<Table>();
 
 template <typename Table>
-int register_module(Connection* connection, const char* name) noexcept {
+int register_module(Connection* connection, const char* name) {
   ++connection->references;
   return sqlite3_create_module_v2(connection->db, name, &module_of<Table>, connection,
                                   release_connection);
 }
 
-// A table-valued function over one SELECT: its visible columns first, then one
-// hidden column for each argument. Takes no lock beyond the reader's own and
-// asserts nothing. A table derives from it and says which arguments it takes.
+// What a method of a virtual table returns for its call.
+inline int result_code_of(const Call& call, sqlite3_vtab* table) {
+  return call.ok() ? SQLITE_OK : call.failure().raise(table);
+}
 
-struct RowsCursor {
-  sqlite3_vtab_cursor base{};
-  sqlite3_stmt* rows = nullptr;  // lent by the connection
-  Sql sql = Sql::nothing;
-  bool at_row = false;
-};
+// Sets a column to an integer, to NULL, or to a copy of a text.
+void put_column(sqlite3_context* context, const Field& field);
 
-// The values of the arguments that are given, by number; nullptr: not given.
+// A table-valued function has its visible columns first, then one hidden column for each argument.
+// This plans its scan: idxNum gets a bit for each argument that is given.
+int plan_arguments(sqlite3_index_info* info, int visible_columns, int argument_count);
+
+// Returns the arguments of such a scan, with null for each that is not given.
 template <int count>
-struct Arguments {
-  sqlite3_value* values[count] = {};
+std::array<sqlite3_value*, count> arguments_of(int given, sqlite3_value** values) {
+  std::array<sqlite3_value*, count> arguments;
+  for (int i = 0; i < count; ++i) {
+    arguments[i] = (given & (1 << i)) != 0 ? *values++ : nullptr;
+  }
+  return arguments;
+}
 
-  Arguments(int given, sqlite3_value** in_order) noexcept {
-    for (int i = 0; i < count; ++i) {
-      values[i] = (given & (1 << i)) != 0 ? *in_order++ : nullptr;
-    }
-  }
-  // Was it given, and not as NULL?
-  bool stated(int argument) const noexcept {
-    return values[argument] != nullptr && sqlite3_value_type(values[argument]) != SQLITE_NULL;
-  }
+struct RowsCursor : TableCursor {
+  ~RowsCursor() { take_back(connection_of(pVtab), sql, rows); }
+
+  sqlite3_stmt* rows = nullptr;  // The connection has lent it.
+  Sql sql = Sql::nothing;
 };
 
-bool open_rows(Connection* connection, Sql sql, RowsCursor* cursor, Failure* failure) noexcept;
+// Borrows the statement for the cursor. It stays null if the call fails.
+void open_rows(Call& call, Sql sql, RowsCursor* cursor);
 
-// A copy: the values of a call live only as long as the call.
-void bind_copy(sqlite3_stmt* rows, int position, std::string_view text) noexcept;
+// Binds the cursor's parameters from ?1 on. It copies their bytes, which end with the call.
+void bind_copies(Call& call, RowsCursor* cursor, std::initializer_list<Field> parameters);
 
-// Table: visible_columns, argument_count; start(Connection*, given, values, RowsCursor*,
-// Failure*) prepares and binds; ended(RowsCursor*) may end it before its last row.
+// A table-valued function over one SELECT. It takes no lock beyond the reader's own and asserts
+// nothing. A Table has visible_columns and argument_count. Its start(SqlCall&, RowsCursor*)
+// prepares and binds, and its ended(RowsCursor*) may end the scan before the last row.
 template <typename Table>
 struct RowsTable : VirtualTable {
   using Cursor = RowsCursor;
 
-  static RowsCursor* cursor_of(sqlite3_vtab_cursor* cursor) noexcept {
-    return reinterpret_cast<RowsCursor*>(cursor);
+  static constexpr int estimated_cost = 100;
+  static constexpr int estimated_rows = 1000;
+
+  static RowsCursor* cursor_of(sqlite3_vtab_cursor* cursor) {
+    return static_cast<RowsCursor*>(cursor);
   }
 
-  static bool ended(RowsCursor*) noexcept { return false; }
+  static bool ended(RowsCursor*) { return false; }
 
-  // idxNum is a bit for each argument that is given; their values follow in order.
-  static int best_index(sqlite3_vtab*, sqlite3_index_info* info) noexcept {
-    int given[Table::argument_count];
-    for (int& constraint : given) {
-      constraint = -1;
-    }
-    for (int i = 0; i < info->nConstraint; ++i) {
-      const auto& constraint = info->aConstraint[i];
-      const int argument = constraint.iColumn - Table::visible_columns;
-      if (argument < 0 || constraint.op != SQLITE_INDEX_CONSTRAINT_EQ) {
-        continue;
-      }
-      if (constraint.usable == 0) {
-        return SQLITE_CONSTRAINT;  // its value comes from a table not read yet
-      }
-      given[argument] = i;
-    }
-    int position = 0;
-    for (int argument = 0; argument < Table::argument_count; ++argument) {
-      if (given[argument] >= 0) {
-        info->aConstraintUsage[given[argument]].argvIndex = ++position;
-        info->aConstraintUsage[given[argument]].omit = 1;
-        info->idxNum |= 1 << argument;
-      }
-    }
+  static int best_index(sqlite3_vtab*, sqlite3_index_info* info) {
     info->orderByConsumed =
         info->nOrderBy == 1 && info->aOrderBy[0].iColumn == 0 && info->aOrderBy[0].desc == 0;
-    info->estimatedCost = 100;
-    info->estimatedRows = 1000;
-    return SQLITE_OK;
-  }
-
-  static int open(sqlite3_vtab*, sqlite3_vtab_cursor** cursor) noexcept {
-    void* memory = sqlite3_malloc(sizeof(typename Table::Cursor));
-    if (memory == nullptr) {
-      return SQLITE_NOMEM;
-    }
-    *cursor = &(new (memory) Table::Cursor)->base;
-    return SQLITE_OK;
-  }
-
-  static int close(sqlite3_vtab_cursor* cursor) noexcept {
-    take_back(connection_of(cursor->pVtab), cursor_of(cursor)->sql, cursor_of(cursor)->rows);
-    sqlite3_free(cursor);
-    return SQLITE_OK;
+    return plan_arguments(info, Table::visible_columns, Table::argument_count);
   }
 
   static int filter(sqlite3_vtab_cursor* base, int given, const char*, int,
-                    sqlite3_value** values) noexcept {
+                    sqlite3_value** values) {
     RowsCursor* cursor = cursor_of(base);
     take_back(connection_of(base->pVtab), cursor->sql, cursor->rows);
     cursor->rows = nullptr;
-    Failure failure;
     // A table is asked outside of any call of Fence, and its first step may prepare once more.
     const LimitScope limits(connection_of(base->pVtab)->db);
-    const Arguments<Table::argument_count> arguments(given, values);
-    if (!Table::start(connection_of(base->pVtab), arguments, cursor, &failure)) {
-      return failure.raise(base->pVtab);
-    }
-    return Table::next(base);
+    auto arguments = arguments_of<Table::argument_count>(given, values);
+    SqlCall call(connection_of(base->pVtab), arguments);
+    Table::start(call, cursor);
+    return call.ok() ? Table::next(base) : call.failure().raise(base->pVtab);
   }
 
-  static int next(sqlite3_vtab_cursor* base) noexcept {
+  static int next(sqlite3_vtab_cursor* base) {
     RowsCursor* cursor = cursor_of(base);
     const int rc = sqlite3_step(cursor->rows);
     cursor->at_row = rc == SQLITE_ROW && !Table::ended(cursor);
@@ -284,9 +259,7 @@ struct RowsTable : VirtualTable {
     return failure.raise(base->pVtab);
   }
 
-  static int eof(sqlite3_vtab_cursor* base) noexcept { return cursor_of(base)->at_row ? 0 : 1; }
-
-  static int column(sqlite3_vtab_cursor* base, sqlite3_context* context, int number) noexcept {
+  static int column(sqlite3_vtab_cursor* base, sqlite3_context* context, int number) {
     // The arguments too: SQLite compares them where a condition repeats one.
     sqlite3_result_value(context, sqlite3_column_value(cursor_of(base)->rows, number));
     return SQLITE_OK;

@@ -17,7 +17,7 @@ uint64_t named_inode(sqlite3* db) noexcept { return inode_of_shm(sqlite3_db_file
 Maybe<bool> pragma_is(Connection* connection, Sql pragma, std::string_view wanted) noexcept {
   Use use(connection, pragma);
   std::string_view value;
-  return use.step() && read_text(use.get(), 0, &value) ? value == wanted : Maybe<bool>();
+  return use.step() && read_column(Row(use.get()), 0, value) ? value == wanted : Maybe<bool>();
 }
 
 // Only for an open WAL under normal locking. Otherwise this would create a -shm file.

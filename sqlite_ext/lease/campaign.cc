@@ -2,33 +2,32 @@
 #include "sqlite_ext/lease/campaign.h"
 
 #include "sqlite_ext/base/json_text.h"
-#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/txn/function.h"
 
 namespace fence {
 
 namespace {
 
-bool read_label(sqlite3_value* value, std::string_view* label, Failure* failure) noexcept {
-  const int type = sqlite3_value_type(value);
-  return type == SQLITE_NULL || (type == SQLITE_TEXT && sqlite3_value_bytes(value) == 0) ||
-         read_name(value, reasons::bad_label, label, failure);
+// NULL and the empty text mean that there is no label.
+std::string_view read_label(SqlCall& call, int argument) {
+  const bool is_empty = call.type(argument) == SQLITE_TEXT && call.text(argument).empty();
+  return is_empty || call.is_null(argument) ? "" : call.name(argument, reasons::bad_label);
 }
 
 }  // namespace
 
-bool Campaign::read_candidate(sqlite3_value** values, Failure* failure) noexcept {
-  return read_log_name(connection_, values, &name_, failure) &&
-         read_writer(values[2], &writer_, failure);
+Campaign::Campaign(SqlCall& call)
+    : call_(call), key_(call.record_name()), writer_(call.writer(2)) {}
+
+void Campaign::read_terms(int first) {
+  if (call_.is_given(first)) {
+    lease_ms_ = call_.number(first, reasons::bad_campaign_lease_ms);
+    call_.check(judge_campaign_lease_ms(lease_ms_));
+  }
+  label_ = read_label(call_, first + 1);
 }
 
-bool Campaign::read_terms(int count, sqlite3_value** values, Failure* failure) noexcept {
-  return (count < 1 ||
-          (read_number(values[0], reasons::bad_campaign_lease_ms, &lease_ms_, failure) &&
-           passes(judge_campaign_lease_ms(lease_ms_), failure))) &&
-         (count < 2 || read_label(values[1], &label_, failure));
-}
-
-CampaignStep Campaign::choose_step() const noexcept {
+CampaignStep Campaign::choose_step() const {
   if (!is_candidate_) {
     return CampaignStep::wait;
   }
@@ -43,82 +42,111 @@ CampaignStep Campaign::choose_step() const noexcept {
   return judge_poll(found);
 }
 
-// The answer to the campaign that won may have been lost before its commit was flushed.
-bool Campaign::repeat(Failure* failure) noexcept {
-  return key_.state.begin_run(connection_, failure) && key_.leave_line(connection_, failure) &&
-         key_.state.extend(connection_, name_, key_.log, lease_ms_, failure) &&
-         remember_epoch(connection_, owner(), failure) &&
-         (connection_->transaction.enlisted() || force_flush(connection_, failure));
+// After a failure, the step is to wait, and nothing needs a flush.
+void Campaign::read_key(FunctionRef<bool()> is_candidate) {
+  key_.read(call_, {0, writer_, 0, call_.connection()->lock_watch.taken_until_ms()});
+  const bool is_admitted = call_.ok() && is_candidate();
+  is_candidate_ = is_admitted && call_.ok();
+  step_ = choose_step();
 }
 
-bool Campaign::keep_place(Failure* failure) noexcept {
+// The answer to the campaign that won may have been lost before its commit was flushed.
+void Campaign::repeat() {
+  call_.note_write();
+  key_.state.begin_run(call_);
+  key_.leave_line(call_);
+  key_.state.extend(call_, name(), key_.log, lease_ms_);
+  remember_epoch(call_, owner());
+  if (!call_.transaction().enlisted()) {
+    force_flush(call_);
+  }
+}
+
+void Campaign::keep_place() {
   const bool joins = !key_.has_place();
   key_.own.holder = writer_;
   key_.own.seen_ms = key_.own.until_ms = key_.state.now_ms() + place_lasts_ms;
-  if (!key_.state.begin_run(connection_, failure) || !key_.write_place(connection_, failure)) {
-    return false;
+  call_.note_write();
+  key_.state.begin_run(call_);
+  key_.write_place(call_);
+  if (joins) {
+    write_row(call_, Sql::insert_campaign, "campaign",
+              {key_.own.seq, now_ms(), text_or_null(label_)});
   }
-  Row row;
-  row.kind = "campaign";
-  row.add(integer_field(key_.own.seq));
-  row.add(integer_field(now_ms()));
-  row.add(optional_text_field(label_));
-  return !joins || write_row(connection_, Sql::insert_campaign, row, failure);
 }
 
-bool Campaign::write(bool can_flush, WriteProgress* progress, Failure* failure) noexcept {
-  if (must_flush() && !can_flush) {
-    return false;
+void Campaign::write() {
+  if (must_flush()) {
+    flush_at_commit(call_);
   }
-  connection_->transaction.durable |= must_flush() && connection_->transaction.enlisted();
-  if (step_ == CampaignStep::wait) {
-    return true;
+  switch (step_) {
+    case CampaignStep::renew:
+      return repeat();
+    case CampaignStep::take:
+      return key_.take(call_, {key_.next_epoch(call_), writer_}, lease_ms_, label_);
+    case CampaignStep::write_place:
+      return keep_place();
+    case CampaignStep::wait:
+      break;
   }
-  progress->partial = step_ != CampaignStep::take;
-  if (step_ == CampaignStep::write_place) {
-    return keep_place(failure);
-  }
-  if (step_ != CampaignStep::take) {
-    return repeat(failure);
-  }
-  int64_t epoch = 0;
-  return key_.next_epoch(&epoch, failure) &&
-         key_.take(connection_, {epoch, writer_}, lease_ms_, label_, progress, failure);
 }
 
-bool Campaign::withdraw(Failure* failure) noexcept {
-  bool resigned = false;
-  return !(key_.has_place() || is_repeated_campaign(key_.log.ownership(), writer_)) ||
-         resign(connection_, {name_, {0, writer_}}, &resigned, failure);
+void Campaign::poll(FunctionRef<bool()> is_candidate, FunctionRef<void()> won) {
+  LockWatch& lock_watch = call_.connection()->lock_watch;
+  const auto run_locked = [&](bool can_flush) {
+    const auto read_and_write = [&] {
+      lock_watch.have(boot_ms());
+      read_key(is_candidate);
+      if (must_flush() && !can_flush) {
+        return WriteOutcome::needs_flush;
+      }
+      write();
+      if (call_.ok() && wins()) {
+        won();
+      }
+      return WriteOutcome::done;
+    };
+    if (call_.ok()) {
+      lock_watch.ask(boot_ms());
+    }
+    return run_write(call_, read_and_write, OnRefusal::go_on);
+  };
+  // A transaction takes the lock first, because a snapshot that has become old cannot write.
+  if (in_transaction(call_.db())) {
+    run_locked(true);
+    return;
+  }
+  read_key(is_candidate);
+  if (must_flush()) {
+    const DurableCommit durable(call_);
+    run_locked(true);
+  } else if (step_ != CampaignStep::wait) {
+    flush_if_needed(call_, run_locked);
+  }
 }
 
-CampaignResult Campaign::result() const noexcept {
+void Campaign::withdraw() {
+  if (key_.has_place() || is_repeated_campaign(key_.log.ownership(), writer_)) {
+    resign(call_, name(), writer_);
+  }
+}
+
+CampaignResult Campaign::result() const {
   return wins() ? CampaignResult::won(key_.log.record.epoch, key_.log.last_idx(),
                                       key_.state.remaining_ms(key_.log))
                 : CampaignResult::waiting(key_.campaigns_ahead + 1, key_.remaining_ms, key_.label);
 }
 
 // (namespace, key, writer[, lease_ms[, label]])
-void fence_campaign(sqlite3_context* context, int count, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  Campaign campaign(connection);
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  const auto admit = [](bool* is_candidate, Failure*) {
-    *is_candidate = true;
-    return true;
-  };
-  const auto won = [](Failure*) { return true; };
-  if (!scope.entered() || !campaign.read_candidate(values, &failure) ||
-      !campaign.read_terms(count - 3, values + 3, &failure) ||
-      !campaign.poll(admit, won, &failure)) {
-    failure.name_key(campaign.name().ns, campaign.name().key);
-    failure.raise(context);
-    return;
+FENCE_FUNCTION(fence_campaign) {
+  Campaign campaign(call);
+  campaign.read_terms(3);
+  campaign.poll([] { return true; }, [] {});
+  if (call.ok()) {
+    JsonResult json(call.context());
+    put_campaign(campaign.result(), &json);
+    json.finish();
   }
-  JsonResult json(context);
-  put_campaign(campaign.result(), &json);
-  json.finish();
 }
 
 }  // namespace fence

@@ -1,77 +1,59 @@
-// fence_depose: a claim that leaves the key without an owner, at the epoch that it has.
+// fence_depose is a claim that leaves the key without an owner, at the epoch that it has.
 #include <algorithm>
 
-#include "core/base/argument.h"
+#include "core/lease/campaign.h"
 #include "core/lease/history.h"
-#include "sqlite_ext/engine/functions.h"
-#include "sqlite_ext/lease/lease_state.h"
-#include "sqlite_ext/txn/write_scope.h"
+#include "sqlite_ext/txn/function.h"
+#include "sqlite_ext/txn/owner_write.h"
 
 namespace fence {
 
 namespace {
 
-struct Depose {
-  LogName name;
-  Maybe<int64_t> epoch;
+struct Deposed {
   bool applies = false;
-  Maybe<int64_t> ended_epoch;
+  Maybe<int64_t> ended_epoch;  // It is unknown if the key had no owner.
 };
 
-bool depose_locked(Connection* connection, Depose* call, WriteProgress* progress,
-                   Failure* failure) noexcept {
-  LogState log;
-  if (!read_log(connection, {call->name, {}}, nullptr, &log, failure) ||
-      !passes(judge_acquire_rule(log.rule), failure)) {
-    return false;
-  }
+Deposed depose_locked(Call& call, const LogName& name, const Maybe<int64_t>& epoch) {
+  const LogState log = read_log(call, {name, {}}, nullptr);
+  call.check(judge_acquire_rule(log.rule));
   const Record record = log.ownership();
-  call->applies = may_depose(record, call->epoch);
-  if (!call->applies) {
-    return true;
+  if (!call.ok() || !may_depose(record, epoch)) {
+    return {};
   }
-  if (record.state == RecordState::live) {
-    call->ended_epoch = record.epoch;
-    progress->partial = true;
+  const bool has_owner = record.state == RecordState::live;
+  if (has_owner) {
+    call.note_write();
   }
+  release_key(call, name, record.epoch, Ending::depose);
   // The assertion opens the key's protected rows. A write to the log checks the record, too.
-  const OwnerCall asserted = {call->name, {std::max(record.epoch, int64_t{0}), nobody.writer}};
-  return release_key(connection, call->name, record.epoch, Ending::depose, failure) &&
-         remember_claim(connection, asserted, failure);
+  remember_claim(call, {name, {std::max(record.epoch, int64_t{0}), nobody.writer}});
+  return {true, has_owner ? record.epoch : Maybe<int64_t>()};
 }
 
-void log_depose(const Depose& call) noexcept {
+void log_depose(const LogName& name, const Maybe<int64_t>& ended_epoch) {
   char text[message_capacity];
   TextSink sink(text, sizeof text);
-  put_deposed(call.name.ns, call.name.key, call.ended_epoch, &sink);
+  put_deposed(name.ns, name.key, ended_epoch, &sink);
   sqlite3_log(SQLITE_NOTICE, "a connection %s", text);
 }
 
 }  // namespace
 
-// (namespace, key[, epoch])
-void fence_depose(sqlite3_context* context, int count, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  Depose call;
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  call.epoch.known = count > 2 && sqlite3_value_type(values[2]) != SQLITE_NULL;
-  const auto write = [&](WriteProgress* progress, Failure* refused) {
-    return depose_locked(connection, &call, progress, refused);
-  };
-  if (!scope.entered() || !read_log_name(connection, values, &call.name, &failure) ||
-      (call.epoch.known &&
-       !read_number(values[2], reasons::bad_epoch, &call.epoch.value, &failure)) ||
-      !run_durably(
-          connection, [](Failure*) { return true; }, write, &failure, OnRefusal::go_on)) {
-    failure.name_key(call.name.ns, call.name.key);
-    failure.raise(context);
-    return;
+// (namespace, key[, epoch]): whether it has ended an ownership.
+FENCE_FUNCTION(fence_depose) {
+  const LogName name = call.record_name();
+  const Maybe<int64_t> epoch =
+      call.is_null(2) ? Maybe<int64_t>() : call.number(2, reasons::bad_epoch);
+  Deposed deposed;
+  const auto write = [&] { deposed = depose_locked(call, name, epoch); };
+  run_durably(
+      call, [](Call&) {}, write, OnRefusal::go_on);
+  if (call.ok() && deposed.applies) {
+    log_depose(name, deposed.ended_epoch);
   }
-  if (call.applies) {
-    log_depose(call);
-  }
-  sqlite3_result_int(context, call.ended_epoch.known ? 1 : 0);
+  call.result(deposed.ended_epoch.known);
 }
 
 }  // namespace fence

@@ -7,44 +7,46 @@
 
 namespace fence {
 
-bool Takeover::read(Connection* connection, const Candidate& candidate, Failure* failure,
-                    ModeRule rule) noexcept {
+void Takeover::read(Call& call, const Candidate& candidate, ModeRule rule) {
   candidate_ = candidate;
-  log = LogState();
   own = Waiter();
   ahead = campaigns_ahead = 0;
   saw_passed_ = false;
-  if (!read_log(connection, {name_, {}}, rule, &log, failure) ||
-      (rule == nullptr && !passes(judge_acquire_rule(log.rule), failure)) ||
-      !state.read(connection, name_, log, failure)) {
-    return false;
+  log = read_log(call, {name_, {}}, rule);
+  if (rule == nullptr) {
+    call.check(judge_acquire_rule(log.rule));
   }
-  const int64_t* released = connection->transaction.releases.find(name_.ns, name_.key);
+  state.read(call, name_, log);
+  if (!call.ok()) {
+    return;
+  }
+  const int64_t* released = call.transaction().releases.find(name_.ns, name_.key);
   released_here = released != nullptr && *released == log.record.epoch;
   remaining_ms = released_here ? 0 : state.remaining_ms(log);
+  read_times(call);
   // The places of an earlier run have times of another clock.
-  return read_times(connection, failure) &&
-         (!state.run_recorded() || read_line(connection, failure));
+  if (state.run_recorded()) {
+    read_line(call);
+  }
 }
 
-bool Takeover::read_times(Connection* connection, Failure* failure) noexcept {
-  Maybe<Handover> last;
-  if (!read_handover(connection, name_, &last, failure)) {
-    return false;
+void Takeover::read_times(Call& call) {
+  const Handover& last = read_handover(call, name_).value;
+  if (!call.ok()) {
+    return;
   }
-  const bool current = last.value.describes(log.ownership());
-  const Maybe<int64_t> changed_ms = current ? last.value.at_ms : log.record.deleted_at;
-  label = current && remaining_ms > 0 ? last.value.label : Label();
+  const bool current = last.describes(log.ownership());
+  const Maybe<int64_t> changed_ms = current ? last.at_ms : log.record.deleted_at;
+  label = current && remaining_ms > 0 ? last.label : Label();
   free_ms = remaining_ms > 0 || released_here
                 ? still_held
                 : state.free_ms(log, changed_ms.known ? now_ms() - changed_ms.value : changed_ms);
   first_read_ms_ = first_read_ms_ == 0 ? state.now_ms() : first_read_ms_;
   moved_ms_ = std::max(moved_ms_, state.now_ms() - std::max(free_ms, int64_t{0}));
-  return true;
 }
 
 // Whether a waiter for the lease keeps later ones waiting.
-bool Takeover::counts(Waiter waiter) const noexcept {
+bool Takeover::counts(Waiter waiter) const {
   const int64_t now_ms = state.now_ms();
   if (waiter.is_campaign()) {
     // A campaign could not write its place while the file was locked, as by a holder of fence_lock.
@@ -59,7 +61,7 @@ bool Takeover::counts(Waiter waiter) const noexcept {
 }
 
 // Whether the place is to be removed.
-bool Takeover::is_passed(const Waiter& waiter) const noexcept {
+bool Takeover::is_passed(const Waiter& waiter) const {
   // Only a caller that has watched the line for a while knows that a silent waiter could have
   // written.
   const bool outwaited = waiter.awaits() == Awaited::lease && waiter.seq < own.seq && has_turn() &&
@@ -68,12 +70,12 @@ bool Takeover::is_passed(const Waiter& waiter) const noexcept {
   return (waiter.is_campaign() || outwaited) && !counts(waiter);
 }
 
-// Stops at the caller's own place.
-bool Takeover::read_line(Connection* connection, Failure* failure) noexcept {
+// Reads up to the caller's own place.
+void Takeover::read_line(Call& call) {
   // Those in line may be waiting for this very transaction.
   const bool passes_line =
-      released_here || connection->transaction.claims.find(name_.ns, name_.key) != nullptr;
-  const auto count = [&](const Waiter& waiter) {
+      released_here || call.transaction().claims.find(name_.ns, name_.key) != nullptr;
+  for_each_waiter(call, log.seal_key, line_name(), [&](const Waiter& waiter) {
     const bool campaign = waiter.is_campaign();
     if (campaign ? waiter.holder == candidate_.writer && state.now_ms() < waiter.until_ms
                  : waiter.seq == candidate_.seq) {
@@ -94,90 +96,93 @@ bool Takeover::read_line(Connection* connection, Failure* failure) noexcept {
     ahead += is_ahead && !passes_line ? 1 : 0;
     campaigns_ahead += campaign ? 1 : 0;
     return true;
-  };
-  return for_each_waiter(connection, log.seal_key, line_name(), count, failure);
+  });
 }
 
-bool Takeover::write_place(Connection* connection, Failure* failure) noexcept {
+void Takeover::write_place(Call& call) {
   own.since_ms = lease_waiter;
   if (has_place()) {
     // The transaction that takes the key may roll back, and would bring the passed places back.
-    return (!has_turn() || remove_passed(connection, failure)) &&
-           update_waiter(connection, log.seal_key, line_name(), own, failure);
+    if (has_turn()) {
+      remove_passed(call);
+    }
+    return update_waiter(call, log.seal_key, line_name(), own);
   }
   // A key that is held for months is never taken, so newcomers remove the expired places too.
   // A place that has only just expired may be that of a first waiter that found the file locked.
-  return remove_passed(connection, failure) && state.next_place(connection, &own.seq, failure) &&
-         join_queue(connection, log.seal_key, line_name(), own, state.now_ms() - passed_after_ms,
-                    failure);
+  remove_passed(call);
+  own.seq = state.next_place(call);
+  join_queue(call, log.seal_key, line_name(), own, state.now_ms() - passed_after_ms);
 }
 
-bool Takeover::leave_line(Connection* connection, Failure* failure) noexcept {
-  return !has_place() || leave_queue(connection, log.seal_key, line_name(), own, failure);
+void Takeover::leave_line(Call& call) {
+  if (has_place()) {
+    leave_queue(call, line_name(), own);
+  }
 }
 
-// They would count again once the key is held.
-bool Takeover::remove_passed(Connection* connection, Failure* failure) noexcept {
-  bool removed = false;
-  while (saw_passed_) {
+// Passed places would count again once the key is held.
+void Takeover::remove_passed(Call& call) {
+  bool has_removed = false;
+  while (std::exchange(saw_passed_, false) && call.ok()) {
     Waiter found;
-    const auto find = [&](const Waiter& waiter) {
+    for_each_waiter(call, log.seal_key, line_name(), [&](const Waiter& waiter) {
       found = waiter;
       saw_passed_ = is_passed(waiter);
       return !saw_passed_;
-    };
-    saw_passed_ = false;
-    if (!for_each_waiter(connection, log.seal_key, line_name(), find, failure) ||
-        (saw_passed_ && !leave_queue(connection, log.seal_key, line_name(), found, failure))) {
-      return false;
+    });
+    if (saw_passed_) {
+      leave_queue(call, line_name(), found);
+      has_removed = true;
     }
-    removed |= saw_passed_;
   }
-  return !removed || end_quiet(connection, failure);
+  if (has_removed) {
+    end_quiet(call);
+  }
 }
 
 // A killed process may have had many places. Quiet ones would each hold up the free key in turn,
 // but this way they expire together. A live waiter has place_ms to wake up and notice.
-bool Takeover::end_quiet(Connection* connection, Failure* failure) noexcept {
+void Takeover::end_quiet(Call& call) {
   const int64_t awake_ms = state.now_ms() + place_ms;
-  bool stored = true;
-  const auto wake = [&](Waiter waiter) {
+  for_each_waiter(call, log.seal_key, line_name(), [&](Waiter waiter) {
     if (waiter.awaits() == Awaited::lease && !waiter.is_campaign() && waiter.is_quiet() &&
         awake_ms < waiter.seen_ms) {
       waiter.seen_ms = awake_ms;
-      stored = update_waiter(connection, log.seal_key, line_name(), waiter, failure);
+      update_waiter(call, log.seal_key, line_name(), waiter);
     }
-    return stored;
-  };
-  return for_each_waiter(connection, log.seal_key, line_name(), wake, failure) && stored;
+    return true;
+  });
 }
 
-bool Takeover::next_epoch(int64_t* epoch, Failure* failure) const noexcept {
+int64_t Takeover::next_epoch(Call& call) const {
   const int64_t floor = layer(Layer::floor_check) ? log.rule.floor : -1;
-  if (const Reason* reason = mint_epoch(log.ownership(), floor, epoch)) {
-    failure->refuse(ownership_refusal(reason, log.ownership(), nobody));
-    return false;
+  int64_t epoch = 0;
+  if (const Reason* reason = mint_epoch(log.ownership(), floor, &epoch)) {
+    call.refuse(ownership_refusal(reason, log.ownership(), nobody));
   }
-  return true;
+  return epoch;
 }
 
-bool Takeover::take(Connection* connection, const Claimant& owner, int64_t lease_ms,
-                    std::string_view own_label, WriteProgress* progress,
-                    Failure* failure) noexcept {
-  const OwnerCall call = {name_, owner};
-  progress->partial = true;
-  if (connection->transaction.enlisted()) {
-    connection->lock_watch.keep(state.now_ms());
+void Takeover::take(Call& call, const Claimant& owner, int64_t lease_ms,
+                    std::string_view own_label) {
+  if (!call.ok()) {
+    return;
   }
+  const OwnerCall caller = {name_, owner};
+  call.note_write();
+  if (call.transaction().enlisted()) {
+    call.connection()->lock_watch.keep(state.now_ms());
+  }
+  state.begin_run(call);
+  leave_line(call);
   saw_passed_ |= has_place();  // The places behind its own have not been read.
-  return state.begin_run(connection, failure) && leave_line(connection, failure) &&
-         remove_passed(connection, failure) &&
-         record_takeover(connection, call, own_label, log, failure) &&
-         take_over(connection, call, &log, failure) &&
-         state.extend(connection, name_, log, lease_ms, failure) &&
-         store_handover(connection, name_, {call.claimant.epoch, now_ms(), false, Label(own_label)},
-                        failure) &&
-         remember_claim(connection, call, failure);
+  remove_passed(call);
+  record_takeover(call, caller, own_label, log);
+  take_over(call, caller, log);
+  state.extend(call, name_, log, lease_ms);
+  store_handover(call, name_, {owner.epoch, now_ms(), false, Label(own_label)});
+  remember_claim(call, caller);
 }
 
 }  // namespace fence

@@ -1,237 +1,170 @@
 #include "sqlite_ext/oplog/append.h"
 
-#include "core/base/argument.h"
 #include "core/base/failpoint.h"
-#include "sqlite_ext/txn/write_scope.h"
+#include "core/base/layer.h"
+#include "sqlite_ext/engine/query.h"
+#include "sqlite_ext/txn/owner_write.h"
 
 namespace fence {
 
 namespace {
 
-// How far the record's note of the newest entry may fall behind. Rewriting it at
-// each append would cost a fifth of one; behind it, a removal of the newest
-// entries would go unnoticed.
+// The record's note of the newest entry may fall so far behind. Rewriting it at each append would
+// cost a fifth of one. Behind it, a removal of the newest entries would go unnoticed.
 constexpr int64_t tail_distance = 64;
 // A batch of this size carries the note along at little cost.
 constexpr int64_t large_batch = 8;
-// SQLite copies the rows of a group once more, which pays for small ones only.
+// SQLite copies the rows of a group once more, which pays only for small ones.
 constexpr size_t most_group_bytes = 32768;
 
 // Are all entries of a stale caller there, as it wrote them?
-bool all_stored(Connection* connection, const AppendCall& call, bool* stored,
-                Failure* failure) noexcept {
-  *stored = true;
-  for (int64_t i = 0; i < call.count && *stored; ++i) {
-    Place place;
-    if (!read_place(connection, call.owner.name, call.entries[i].idx, call.entries[i].payload,
-                    &place, failure)) {
+bool are_all_stored(Call& call, const Append& append) {
+  for (const NewEntry& entry : append.entries) {
+    const Place place = read_place(call, append.caller.name, entry.idx, entry.payload);
+    if (!place.taken || !place.same_bytes || place.epoch != append.caller.claimant.epoch) {
       return false;
     }
-    *stored = place.taken && place.same_bytes && place.epoch == call.owner.claimant.epoch;
   }
   return true;
 }
 
-bool refuse_owner(Connection* connection, const AppendCall& call, const Reason* reason,
-                  const LogState& log, Failure* failure) noexcept {
-  Refusal refusal = ownership_refusal(reason, log.ownership(), call.owner.claimant);
-  if (refusal.code() == Code::stale_epoch) {
-    bool stored = false;
-    if (!all_stored(connection, call, &stored, failure)) {
-      return false;
+// Refuses a caller who may not write to the log. A stale one also learns whether its entries are
+// there.
+void check_appender(Call& call, const Append& append, const LogState& log) {
+  if (const Reason* reason = judge_owner(log.ownership(), append.caller.claimant)) {
+    Refusal refusal = ownership_refusal(reason, log.ownership(), append.caller.claimant);
+    if (refusal.code() == Code::stale_epoch) {
+      refusal.already_stored = are_all_stored(call, append);
     }
-    refusal.already_stored = stored;
+    call.refuse(refusal);
   }
-  failure->refuse(refusal);
-  return false;
 }
 
-// As judge_writer; a stale caller also learns whether its entries are there.
-bool judge_caller(Connection* connection, const AppendCall& call, LogState* log,
-                  Failure* failure) noexcept {
-  if (!recall_log(connection, call.owner, log, failure)) {
-    return false;
-  }
-  const Reason* reason = judge_owner(log->ownership(), call.owner.claimant);
-  return reason == nullptr || refuse_owner(connection, call, reason, *log, failure);
-}
-
-void refuse_entry(const Reason* reason, int64_t number, const LogState& log, const AppendCall& call,
-                  Failure* failure, Maybe<bool> already_stored = {}) noexcept {
-  Refusal refusal = ownership_refusal(reason, log.ownership(), call.owner.claimant);
-  refusal.number = number;
-  refusal.already_stored = already_stored;
-  failure->refuse(refusal);
-}
-
-// Decides about every entry before the first one is written.
-bool judge_entries(Connection* connection, const AppendCall& call, const LogState& log,
-                   int64_t* fresh, Failure* failure) noexcept {
-  *fresh = 0;
-  for (int64_t i = 0; i < call.count; ++i) {
-    NewEntry& entry = call.entries[i];
-    Place place;
-    if (!(place_matters(entry.idx, log.end)
-              ? read_place(connection, call.owner.name, entry.idx, entry.payload, &place, failure)
-              : check_interrupt(connection, i, failure))) {
-      return false;
-    }
-    const EntryVerdict verdict = judge_entry(entry.idx, log.end, place, call.owner.claimant.epoch,
-                                             log.rule.identical_repeat);
-    if (verdict.action == EntryAction::refuse) {
-      refuse_entry(verdict.refusal, entry.idx, log, call, failure);
-      return false;
-    }
-    entry.action = verdict.action;
-    *fresh += verdict.action == EntryAction::store ? 1 : 0;
-  }
-  if (call.expected_last.known) {
-    const Reason* reason = judge_expected_last(call.expected_last.value, log.end, *fresh == 0);
+// Decides about every entry before the first one is written. Returns how many are new.
+int64_t judge_entries(Call& call, const Append& append, const LogState& log) {
+  const Claimant& claimant = append.caller.claimant;
+  const auto check = [&](const Reason* reason, int64_t number, Maybe<bool> already_stored = {}) {
     if (reason != nullptr) {
-      refuse_entry(reason, log.end.last_ever(), log, call, failure);
-      return false;
+      Refusal refusal = ownership_refusal(reason, log.ownership(), claimant);
+      refusal.number = number;
+      refusal.already_stored = already_stored;
+      call.refuse(refusal);
     }
+  };
+  const int64_t count = std::ssize(append.entries);
+  int64_t fresh = 0;
+  for (int64_t i = 0; i < count && may_go_on(call, i); ++i) {
+    NewEntry& entry = append.entries[i];
+    const Place place = place_matters(entry.idx, log.end)
+                            ? read_place(call, append.caller.name, entry.idx, entry.payload)
+                            : Place();
+    const EntryVerdict verdict =
+        judge_entry(entry.idx, log.end, place, claimant.epoch, log.rule.identical_repeat);
+    check(verdict.refusal, entry.idx);
+    entry.action = verdict.action;
+    fresh += verdict.action == EntryAction::store ? 1 : 0;
   }
-  const Reason* repeated = call.only_new ? judge_all_new(call.count, *fresh) : nullptr;
-  if (repeated != nullptr) {
-    refuse_entry(repeated, call.count - *fresh, log, call, failure, *fresh == 0);
+  if (append.expected_last.known) {
+    check(judge_expected_last(append.expected_last.value, log.end, fresh == 0),
+          log.end.last_ever());
   }
-  return repeated == nullptr;
+  if (append.only_new) {
+    check(judge_all_new(count, fresh), count - fresh, fresh == 0);
+  }
+  return fresh;
 }
 
-// Above the newest entry every place is free, so all from there on are to be stored.
-bool begins_group(const AppendCall& call, int64_t first, const LogState& log) noexcept {
-  if (call.count - first < entry_group || call.entries[first].idx <= log.end.last) {
+// Can the next entry_group entries go in by one statement? Above the newest entry every place is
+// free, so all entries from there on are to be stored.
+bool begins_group(std::span<const NewEntry> rest, const LogState& log) {
+  if (rest.size() < entry_group || rest[0].idx <= log.end.last) {
     return false;
   }
   size_t bytes = 0;
-  for (int i = 0; i < entry_group; ++i) {
-    bytes += call.entries[first + i].payload.size();
+  for (const NewEntry& entry : rest.first(entry_group)) {
+    bytes += entry.payload.size();
   }
   return bytes <= most_group_bytes;
 }
 
-// After a statement that has stored that many entries.
-bool note_stored(Connection* connection, int count, Failure* failure) noexcept {
-  Transaction& transaction = connection->transaction;
-  if (!transaction.enlisted()) {
-    return true;
-  }
-  const int64_t rowid = sqlite3_last_insert_rowid(connection->db) - (count - 1);
+bool is_of_this_transaction(const Transaction& transaction, int64_t rowid) {
   const int64_t* first = transaction.first_entry.find({}, {});
-  if ((first != nullptr && *first <= rowid) ||
-      transaction.first_entry.push({}, {}, rowid, transaction.level)) {
-    return true;
+  return first != nullptr && *first <= rowid;
+}
+
+// Keeps Transaction::first_entry up to date, after a statement that has stored so many entries.
+void note_stored(Call& call, int count) {
+  Transaction& transaction = call.transaction();
+  if (transaction.enlisted()) {
+    const int64_t rowid = sqlite3_last_insert_rowid(call.db()) - (count - 1);
+    if (!is_of_this_transaction(transaction, rowid)) {
+      remember(call, transaction.first_entry, {}, rowid);
+    }
   }
-  failure->out_of_memory();
-  return false;
 }
 
 // The call's entry was there already. If an earlier transaction stored it, COMMIT checks that this
 // one has written nothing else.
-bool note_resend(Connection* connection, const AppendCall& call, Failure* failure) noexcept {
-  const Transaction& transaction = connection->transaction;
+void note_resend(Call& call, const Append& append) {
+  const Transaction& transaction = call.transaction();
   if (!transaction.enlisted() || transaction.repeated.size() > 0 || !layer(Layer::resend_alone)) {
-    return true;
+    return;
   }
-  const LogName& name = call.owner.name;
-  const int64_t idx = call.entries[0].idx;
-  int64_t rowid = 0;
-  if (!read_rowid(connection, name, idx, &rowid, failure)) {
-    return false;
+  const LogName& name = append.caller.name;
+  const int64_t idx = append.entries[0].idx;
+  if (!is_of_this_transaction(transaction, read_rowid(call, name, idx))) {
+    note_repeat(call, repeat_refusal(reasons::resent_beside_writes, name.ns, name.key,
+                                     append.caller.claimant, idx));
   }
-  const int64_t* first = transaction.first_entry.find({}, {});
-  return (first != nullptr && *first <= rowid) ||
-         note_repeat(connection,
-                     repeat_refusal(reasons::resent_beside_writes, name.ns, name.key,
-                                    call.owner.claimant, idx),
-                     failure);
 }
 
-bool write_entries(Connection* connection, const AppendCall& call, int64_t fresh, LogState* log,
-                   WriteProgress* progress, Failure* failure) noexcept {
-  if (fresh > 0 && !bring_to_life(connection, call.owner, log, progress, failure)) {
-    return false;
-  }
-  const Seal late_before = log->record.late_sum;
-  for (int64_t i = 0; i < call.count; ++i) {
-    const NewEntry& entry = call.entries[i];
-    if (entry.action != EntryAction::store) {
+void write_entries(Call& call, const Append& append, int64_t fresh, LogState& log) {
+  call.note_write();
+  bring_to_life(call, append.caller, log);
+  const Seal late_before = log.record.late_sum;
+  for (std::span<const NewEntry> rest = append.entries; !rest.empty() && call.ok();) {
+    if (rest[0].action != EntryAction::store) {
+      rest = rest.subspan(1);
       continue;
     }
-    // Before the attempt: one that was cancelled may have stored its row all the same.
-    progress->partial = true;
-    const int count = begins_group(call, i, *log) ? entry_group : 1;
-    if (!(count > 1 ? insert_entries(connection, call.owner, &entry, log, failure)
-                    : insert_entry(connection, call.owner.name, call.owner.claimant, entry.idx,
-                                   entry.payload, log, failure)) ||
-        !note_stored(connection, count, failure)) {
-      return false;
+    const int count = begins_group(rest, log) ? entry_group : 1;
+    if (count > 1) {
+      insert_entries(call, append.caller, rest, log);
+    } else {
+      insert_entry(call, append.caller, rest[0], log);
     }
-    i += count - 1;
+    note_stored(call, count);
+    rest = rest.subspan(count);
     FENCE_FAILPOINT("append.entry_stored");
   }
-  const bool late = log->record.late_sum != late_before;
+  const bool has_late_entry = log.record.late_sum != late_before;
   // This tests a distance, not a multiple: a log with gaps might never reach a multiple of 64.
-  const bool far = log->end.last - tail_distance >= log->record.tail;
-  if (fresh > 0 && (late || far || fresh >= large_batch)) {
+  const bool is_far = log.end.last - tail_distance >= log.record.tail;
+  if (has_late_entry || is_far || fresh >= large_batch) {
     note_tail(log);
-    return store_record(connection, call.owner.name, log, failure);
+    store_record(call, append.caller.name, log);
   }
-  return true;
 }
 
 }  // namespace
 
-bool run_append(Connection* connection, const AppendCall& call, int64_t* stored,
-                Failure* failure) noexcept {
-  const auto judge = [&](LogState* log, Failure* refused) {
-    return judge_caller(connection, call, log, refused);
-  };
-  const auto write = [&](LogState* log, WriteProgress* progress, Failure* refused) {
+int64_t run_append(Call& call, const Append& append) {
+  int64_t fresh = 0;
+  const auto check = [&](Call& asked, const LogState& log) { check_appender(asked, append, log); };
+  FENCE_FAILPOINT("append.entered");
+  run_known_write(call, append.caller, check, [&](LogState& log) {
     FENCE_FAILPOINT("append.locked");
-    if (!judge_entries(connection, call, *log, stored, refused) ||
-        (*stored == 0 && call.hides_resend && !note_resend(connection, call, refused))) {
-      return false;
-    }
+    fresh = judge_entries(call, append, log);
     FENCE_FAILPOINT("append.judged");
-    const bool done = write_entries(connection, call, *stored, log, progress, refused);
-    if (done) {
-      connection->transaction.logs.keep(connection, call.owner.name, *log);
+    if (fresh > 0) {
+      write_entries(call, append, fresh, log);
+    } else if (append.hides_resend) {
+      note_resend(call, append);
     }
     FENCE_FAILPOINT("append.before_commit");
-    return done;
-  };
-  FENCE_FAILPOINT("append.entered");
-  const bool done = run_owner_write(connection, call.owner, judge, write, failure);
+  });
   FENCE_FAILPOINT("append.after_commit");
-  if (!done && layer(Layer::logs_undone)) {
-    connection->transaction.logs.clear();
-  }
-  return done;
-}
-
-bool append_one(Connection* connection, sqlite3_value** values, NewEntry* entry,
-                Failure* failure) noexcept {
-  AppendCall call;
-  call.entries = entry;
-  call.count = 1;
-  call.hides_resend = true;
-  if (!read_owner_call(connection, values, &call.owner, failure) ||
-      !read_number(values[4], reasons::bad_idx, &entry->idx, failure) ||
-      !read_payload(values[5], &entry->payload, failure)) {
-    failure->name_key(call.owner.name.ns, call.owner.name.key);
-    return false;
-  }
-  int64_t stored = 0;
-  return run_append(connection, call, &stored, failure);
-}
-
-bool run_empty_append(Connection* connection, const AppendCall& call, Failure* failure) noexcept {
-  const bool passed =
-      check_storage(connection, failure) && check_mode(connection, call.owner, judge_mode, failure);
-  failure->name_key(call.owner.name.ns, call.owner.name.key);
-  return passed;
+  return fresh;
 }
 
 }  // namespace fence

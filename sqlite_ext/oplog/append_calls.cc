@@ -1,325 +1,187 @@
-// The scalar forms: fenced_append, fenced_append_many, fenced_append_new, and fence_blobs, which
-// builds the payloads of a batch.
-#include <cstdlib>
-#include <cstring>
+// The forms of an append: fenced_append as a function and as a table, fenced_append_many,
+// fenced_append_new, and fence_blobs, which builds the payloads of a batch.
+#include <algorithm>
 
-#include "core/base/argument.h"
 #include "core/base/layer.h"
 #include "core/base/limit.h"
-#include "core/oplog/append.h"
-#include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/engine/json_argument.h"
 #include "sqlite_ext/engine/virtual_table.h"
 #include "sqlite_ext/oplog/append.h"
+#include "sqlite_ext/oplog/batch_parsers.h"
+#include "sqlite_ext/txn/function.h"
+#include "sqlite_ext/txn/transaction.h"
 
 namespace fence {
 
 namespace {
 
-// The entries of a batch, in ascending order of idx.
-class Batch {
- public:
-  explicit Batch(Connection* connection) noexcept : connection_(connection) {}
-  ~Batch() { sqlite3_free(entries_); }
-  Batch(const Batch&) = delete;
-  Batch& operator=(const Batch&) = delete;
-
-  bool read(std::string_view idxs, std::string_view frames, Failure* failure) noexcept;
-
-  NewEntry* entries() noexcept { return entries_; }
-  int64_t count() const noexcept { return count_; }
-
- private:
-  bool read_idxs(std::string_view idxs, Failure* failure) noexcept;
-  bool read_payloads(std::string_view frames, Failure* failure) noexcept;
-  bool sort(Failure* failure) noexcept;
-
-  Connection* connection_;
-  NewEntry* entries_ = nullptr;
-  int64_t count_ = 0;
-  ListFault fault_;
-};
-
-bool Batch::read_idxs(std::string_view idxs, Failure* failure) noexcept {
-  int64_t capacity = 0;
-  IdxArray array(idxs);
-  int64_t idx = 0;
-  Step step = Step::value;
-  while ((step = array.next(&idx)) == Step::value) {
-    if (!check_interrupt(connection_, count_, failure)) {
-      return false;
-    }
-    if (count_ == most_batch_entries) {
-      failure->refuse(reasons::many_entries, most_batch_entries);
-      return false;
-    }
-    if (count_ == capacity) {
-      capacity = capacity == 0 ? 64 : capacity * 2;
-      void* grown = sqlite3_realloc64(entries_, static_cast<size_t>(capacity) * sizeof(NewEntry));
-      if (grown == nullptr) {
-        failure->out_of_memory();
-        return false;
-      }
-      entries_ = static_cast<NewEntry*>(grown);
-    }
-    NewEntry entry;
-    entry.idx = idx;
-    entries_[count_++] = entry;
-  }
-  if (step != Step::fault) {
-    return true;
-  }
-  // A fault of syntax, such as a trailing comma, is not an element's.
-  JsonShape shape;
-  const Refusal syntax = check_json_list(idxs, lists::idxs, &shape, &fault_);
-  if (syntax.refused()) {
-    failure->refuse(syntax);
-  } else {
-    failure->refuse(reasons::bad_idxs, count_ + 1);
-  }
-  return false;
+// Takes (namespace, key, epoch, writer, idx, payload), and returns the idx.
+int64_t append_one(SqlCall& call) {
+  const OwnerCall caller = call.owner_call();
+  NewEntry entry;
+  entry.idx = call.number(4, reasons::bad_idx);
+  entry.payload = call.payload(5);
+  run_append(call, {.caller = caller, .entries = {&entry, 1}, .hides_resend = true});
+  return entry.idx;
 }
 
-bool Batch::read_payloads(std::string_view frames, Failure* failure) noexcept {
-  FramedPayloads payloads(frames);
-  int64_t read = 0;
-  std::string_view payload;
-  Step step = Step::value;
-  while ((step = payloads.next(&payload)) == Step::value) {
-    if (!check_interrupt(connection_, read, failure)) {
-      return false;
+// Returns entries that have their idx. A sound array has at most one more than it has commas.
+std::span<NewEntry> read_idxs(Call& call, std::string_view json) {
+  const int64_t room = std::min<int64_t>(std::ranges::count(json, ',') + 1, most_batch_entries);
+  const std::span<NewEntry> entries = call.make<NewEntry>(room);
+  IdxArray array(json);
+  int64_t count = 0;
+  int64_t idx = 0;
+  Step step = Step::end;
+  while (may_go_on(call, count) && (step = array.next(&idx)) == Step::value) {
+    if (count == room) {
+      call.refuse(reasons::many_entries, most_batch_entries);
+    } else {
+      entries[count++].idx = idx;
     }
-    if (read < count_) {
-      entries_[read].payload = payload;
-    }
-    ++read;
   }
   if (step == Step::fault) {
-    failure->refuse(reasons::bad_frames, read + 1);
-    return false;
+    // A fault of syntax, such as a trailing comma, is not that of an element.
+    JsonShape shape;
+    ListFault fault;
+    check_list(call, check_json_list(json, lists::idxs, &shape, &fault));
+    call.refuse(reasons::bad_idxs, count + 1);
   }
-  if (read != count_) {
-    failure->refuse(reasons::different_lengths);
-    return false;
-  }
-  return true;
+  return entries.first(count);
 }
 
-int compare_idx(const void* left, const void* right) noexcept {
-  const int64_t a = static_cast<const NewEntry*>(left)->idx;
-  const int64_t b = static_cast<const NewEntry*>(right)->idx;
-  return a < b ? -1 : a > b ? 1 : 0;
+std::string_view read_frames(SqlCall& call, int argument) {
+  const auto size = static_cast<size_t>(sqlite3_value_bytes(call.value(argument)));
+  call.require(size <= longest_batch, reasons::long_batch, longest_batch);
+  call.require(call.type(argument) == SQLITE_BLOB, reasons::bad_frames, 1);
+  return call.payload(argument);
 }
 
-bool Batch::sort(Failure* failure) noexcept {
-  const auto first_not_above = [&]() -> int64_t {
-    for (int64_t i = 1; i < count_; ++i) {
-      if (entries_[i].idx <= entries_[i - 1].idx) {
-        return i;
-      }
-    }
-    return 0;
-  };
-  if (first_not_above() > 0) {
-    std::qsort(entries_, static_cast<size_t>(count_), sizeof(NewEntry), compare_idx);
-  }
-  const int64_t repeated = first_not_above();
-  if (repeated > 0) {
-    failure->refuse(reasons::repeated_idx, entries_[repeated].idx);
-    return false;
-  }
-  return true;
-}
-
-bool Batch::read(std::string_view idxs, std::string_view frames, Failure* failure) noexcept {
-  return read_idxs(idxs, failure) && read_payloads(frames, failure) && sort(failure);
-}
-
-// The empty log, in whatever form a driver sends the number (see read_number).
-bool is_minus_one(sqlite3_value* value) noexcept {
-  switch (sqlite3_value_type(value)) {
-    case SQLITE_INTEGER:
-      return sqlite3_value_int64(value) == -1;
-    case SQLITE_FLOAT:
-      return sqlite3_value_double(value) == -1;
-    case SQLITE_TEXT: {
-      std::string_view text;
-      Failure none;
-      return read_payload(value, &text, &none) && text == "-1";
-    }
-    default:
-      return false;
-  }
-}
-
-// NULL is no question.
-bool read_expected_last(sqlite3_value* value, Maybe<int64_t>* expected, Failure* failure) noexcept {
-  if (sqlite3_value_type(value) == SQLITE_NULL) {
-    return true;
-  }
-  int64_t number = -1;
-  if (!is_minus_one(value) && !read_number(value, reasons::bad_expected_last, &number, failure)) {
-    return false;
-  }
-  *expected = number;
-  return true;
-}
-
-bool read_batch(int count, sqlite3_value** values, AppendCall* call, Batch* batch,
-                Failure* failure) noexcept {
-  std::string_view idxs;
-  if (!read_json(values[4], &idxs, failure)) {
-    return false;
-  }
-  if (static_cast<size_t>(sqlite3_value_bytes(values[5])) > longest_batch) {
-    failure->refuse(reasons::long_batch, longest_batch);
-    return false;
-  }
-  std::string_view frames;
-  if (sqlite3_value_type(values[5]) != SQLITE_BLOB || !read_payload(values[5], &frames, failure)) {
-    failure->refuse(reasons::bad_frames, 1);
-    return false;
-  }
-  if (!batch->read(idxs, frames, failure)) {
-    return false;
-  }
-  return count < 7 || read_expected_last(values[6], &call->expected_last, failure);
-}
-
-// (namespace, key, epoch, writer, idxs, payloads[, expected_last])
-bool append_many(Connection* connection, int count, sqlite3_value** values, bool only_new,
-                 int64_t* stored, Failure* failure) noexcept {
-  AppendCall call;
-  call.only_new = only_new;
-  Batch batch(connection);
-  if (!read_owner_call(connection, values, &call.owner, failure) ||
-      !read_batch(count, values, &call, &batch, failure)) {
-    failure->name_key(call.owner.name.ns, call.owner.name.key);
-    return false;
-  }
-  call.entries = batch.entries();
-  call.count = batch.count();
-  return call.count == 0 ? run_empty_append(connection, call, failure)
-                         : run_append(connection, call, stored, failure);
-}
-
-void answer_batch(sqlite3_context* context, int count, sqlite3_value** values,
-                  bool only_new) noexcept {
-  Connection* connection = connection_of(context);
-  int64_t stored = 0;
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  if (!scope.entered() || !append_many(connection, count, values, only_new, &stored, &failure)) {
-    failure.raise(context);
-    return;
-  }
-  sqlite3_result_int64(context, stored);
-}
-
-void put_length(unsigned char* to, size_t length) noexcept {
-  for (int i = 0; i < 4; ++i) {
-    to[i] = static_cast<unsigned char>((length >> (24 - 8 * i)) & 0xff);
-  }
-}
-
-}  // namespace
-
-void fenced_append(sqlite3_context* context, int, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  NewEntry entry;
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  if (!scope.entered() || !append_one(connection, values, &entry, &failure)) {
-    failure.raise(context);
-    return;
-  }
-  sqlite3_result_int64(context, entry.idx);
-}
-
-void fenced_append_many(sqlite3_context* context, int count, sqlite3_value** values) {
-  answer_batch(context, count, values, false);
-}
-
-void fenced_append_new(sqlite3_context* context, int count, sqlite3_value** values) {
-  answer_batch(context, count, values, true);
-}
-
-void fence_blobs(sqlite3_context* context, int count, sqlite3_value** values) {
-  Failure failure;
+void add_payloads(Call& call, std::string_view frames, std::span<NewEntry> entries) {
+  FramedPayloads payloads(frames);
+  int64_t count = 0;
   std::string_view payload;
-  size_t size = 0;
-  for (int i = 0; i < count; ++i) {
-    if (!read_payload(values[i], &payload, &failure)) {
-      failure.raise(context);
-      return;
-    }
-    size += payload_header_size + payload.size();
-    if (size > longest_batch) {
-      failure.refuse(reasons::long_batch, longest_batch);
-      failure.raise(context);
-      return;
+  Step step = Step::end;
+  for (; may_go_on(call, count) && (step = payloads.next(&payload)) == Step::value; ++count) {
+    if (count < std::ssize(entries)) {
+      entries[count].payload = payload;
     }
   }
-  auto* frames = static_cast<unsigned char*>(sqlite3_malloc64(size + 1));
-  if (frames == nullptr) {
-    sqlite3_result_error_nomem(context);
-    return;
-  }
-  unsigned char* at = frames;
-  for (int i = 0; i < count; ++i) {
-    read_payload(values[i], &payload, &failure);
-    put_length(at, payload.size());
-    if (!payload.empty()) {
-      std::memcpy(at + 4, payload.data(), payload.size());
-    }
-    at += 4 + payload.size();
-  }
-  sqlite3_result_blob64(context, frames, size, sqlite3_free);
+  call.require(step != Step::fault, reasons::bad_frames, count + 1);
+  call.require(count == std::ssize(entries), reasons::different_lengths);
 }
 
-// INSERT INTO fenced_append(namespace, key, epoch, writer, idx, payload) VALUES …:
-// a write statement for SQLite, so one commit, all or nothing, never optimised
-// away. The table has no rows.
+void sort_by_idx(Call& call, std::span<NewEntry> entries) {
+  const auto find_disorder = [&] {
+    return std::ranges::adjacent_find(entries, std::ranges::greater_equal(), &NewEntry::idx);
+  };
+  if (!call.ok() || find_disorder() == entries.end()) {
+    return;
+  }
+  std::ranges::sort(entries, {}, &NewEntry::idx);
+  if (const auto repeated = find_disorder(); repeated != entries.end()) {
+    call.refuse(reasons::repeated_idx, repeated->idx);
+  }
+}
 
-namespace {
+// NULL asks no question. -1 means an empty log, in whatever form a driver sends a number.
+Maybe<int64_t> read_expected_last(SqlCall& call, int argument) {
+  const int type = call.type(argument);
+  if (type == SQLITE_NULL) {
+    return {};
+  }
+  const bool is_minus_one = type == SQLITE_INTEGER || type == SQLITE_FLOAT
+                                ? sqlite3_value_double(call.value(argument)) == -1
+                                : call.text(argument) == "-1";
+  return is_minus_one ? -1 : call.number(argument, reasons::bad_expected_last);
+}
+
+// Takes (namespace, key, epoch, writer, idxs, payloads[, expected_last]).
+int64_t append_many(SqlCall& call, bool only_new) {
+  Append append;
+  append.only_new = only_new;
+  append.caller = call.owner_call();
+  const std::string_view idxs = read_json(call, 4);
+  const std::string_view frames = read_frames(call, 5);
+  append.entries = read_idxs(call, idxs);
+  add_payloads(call, frames, append.entries);
+  sort_by_idx(call, append.entries);
+  append.expected_last = read_expected_last(call, 6);
+  if (!append.entries.empty()) {
+    return run_append(call, append);
+  }
+  // An empty batch succeeds, unless the call as such cannot be made.
+  check_storage(call);
+  check_mode(call, append.caller, judge_mode);
+  return 0;
+}
 
 const Reason append_only = {Code::configuration, "table fenced_append supports only INSERT",
                             "read entries from oplog_entries or oplog_read"};
 
+// INSERT INTO fenced_append(…) is a write statement for SQLite. So it has one commit, stores all or
+// nothing, and is never optimised away. The table has no rows.
 struct AppendTable : VirtualTable {
-  // No column types: values must arrive as they were given, '007' not as 7.
+  // The columns have no types, because '007' must not arrive as 7.
   static constexpr const char* columns =
       "CREATE TABLE x(namespace, key, epoch, writer, idx, payload)";
   static constexpr bool direct_only = layer(Layer::directonly);
 
-  // values: old rowid, new rowid, then the columns.
-  static int update(sqlite3_vtab* table, int count, sqlite3_value** values,
-                    sqlite3_int64* rowid) noexcept {
-    Connection* connection = connection_of(table);
-    Failure failure;
+  // The values are the old rowid, the new rowid, and then the columns.
+  static int update(sqlite3_vtab* table, int count, sqlite3_value** values, sqlite3_int64* rowid) {
     if (count != 8 || sqlite3_value_type(values[0]) != SQLITE_NULL) {
-      failure.refuse(append_only);
-      return failure.raise(table);
+      Call call(connection_of(table));
+      call.refuse(append_only);
+      return result_code_of(call, table);
     }
-    const CallScope scope(connection, &failure);
-    NewEntry entry;
-    if (!scope.entered() || !append_one(connection, values + 2, &entry, &failure)) {
-      return failure.raise(table);
+    SqlCall call(connection_of(table), {values + 2, 6});
+    const CallScope scope(call);
+    if (call.ok()) {
+      *rowid = append_one(call);
     }
-    connection->transaction.logs.count_virtual();
-    connection->writes.count_virtual();
-    *rowid = entry.idx;
-    return SQLITE_OK;
+    if (call.ok()) {
+      call.transaction().logs.count_virtual();
+      call.connection()->writes.count_virtual();
+    }
+    return result_code_of(call, table);
   }
 
-  static constexpr void complete(sqlite3_module* module) noexcept { module->xUpdate = update; }
+  static constexpr void complete(sqlite3_module* module) { module->xUpdate = update; }
 };
 
 }  // namespace
 
-int register_append_table(Connection* connection) noexcept {
+int register_append_table(Connection* connection) {
   return register_module<AppendTable>(connection, "fenced_append");
+}
+
+FENCE_FUNCTION(fenced_append) { call.result(append_one(call)); }
+
+FENCE_FUNCTION(fenced_append_many) { call.result(append_many(call, false)); }
+
+FENCE_FUNCTION(fenced_append_new) { call.result(append_many(call, true)); }
+
+// (payload, …): each behind its length, as FramedPayloads reads them.
+FENCE_PURE_FUNCTION(fence_blobs) {
+  size_t size = 0;
+  for (int i = 0; i < call.count() && call.ok(); ++i) {
+    size += payload_header_size + call.payload(i).size();
+    call.require(size <= longest_batch, reasons::long_batch, longest_batch);
+  }
+  char* frames = call.ok() ? static_cast<char*>(sqlite3_malloc64(size + 1)) : nullptr;
+  if (frames == nullptr) {
+    return call.require_memory(false);
+  }
+  char* next = frames;
+  for (int i = 0; i < call.count(); ++i) {
+    const std::string_view payload = call.payload(i);
+    for (const int shift : {24, 16, 8, 0}) {
+      *next++ = static_cast<char>(payload.size() >> shift);
+    }
+    next += copy_bytes(payload, next).size();
+  }
+  sqlite3_result_blob64(call.context(), frames, size, sqlite3_free);
 }
 
 }  // namespace fence

@@ -1,233 +1,115 @@
-// The owner's writes other than appends: delete, trim, and named values.
-#include "core/base/argument.h"
-#include "sqlite_ext/base/row.h"
-#include "sqlite_ext/engine/arguments.h"
-#include "sqlite_ext/engine/file_format.h"
-#include "sqlite_ext/engine/functions.h"
+// The owner's writes other than appends: the delete, the trim, and named values.
+#include "sqlite_ext/engine/query.h"
 #include "sqlite_ext/state/content.h"
-#include "sqlite_ext/txn/write_scope.h"
+#include "sqlite_ext/txn/function.h"
+#include "sqlite_ext/txn/owner_write.h"
 
 namespace fence {
 
-// fenced_delete: the end of a key's life.
-
 namespace {
 
-bool judge_deleter(Connection* connection, const OwnerCall& call, LogState* log,
-                   DeleteAction* action, Failure* failure) noexcept {
-  if (!read_log(connection, call, judge_mode, log, failure)) {
-    return false;
-  }
-  const DeleteVerdict verdict = judge_delete(log->ownership(), log->lives(), call.claimant);
-  *action = verdict.action;
+// Returns whether there is something to delete.
+bool judge_deleter(Call& call, const OwnerCall& caller, const LogState& log) {
+  const DeleteVerdict verdict = judge_delete(log.ownership(), log.lives(), caller.claimant);
   if (verdict.action == DeleteAction::refuse) {
-    failure->refuse(ownership_refusal(verdict.refusal, log->ownership(), call.claimant));
+    call.refuse(ownership_refusal(verdict.refusal, log.ownership(), caller.claimant));
   }
-  return verdict.action != DeleteAction::refuse;
+  return verdict.action == DeleteAction::remove;
 }
 
-bool run_delete(Connection* connection, const OwnerCall& call, int64_t* removed,
-                Failure* failure) noexcept {
-  const auto judge = [&](Failure* stale) {
-    LogState log;
-    DeleteAction action = DeleteAction::refuse;
-    return name_refusal(call, judge_deleter(connection, call, &log, &action, stale), stale);
-  };
-  const auto write = [&](WriteProgress* progress, Failure* refused) {
-    LogState log;
-    DeleteAction action = DeleteAction::refuse;
-    if (!judge_deleter(connection, call, &log, &action, refused)) {
-      return name_refusal(call, false, refused);
-    }
-    progress->partial = action == DeleteAction::remove;
-    return action == DeleteAction::nothing ||
-           (end_life(connection, call.name, {}, &log, removed, refused) &&
-            remember_claim(connection, call, refused));
-  };
-  return run_durably(connection, judge, write, failure, OnRefusal::doom);
-}
-
-}  // namespace
-
-void fenced_delete(sqlite3_context* context, int, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  OwnerCall call;
-  int64_t removed = 0;
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  if (!scope.entered() || !read_owner_call(connection, values, &call, &failure) ||
-      !run_delete(connection, call, &removed, &failure)) {
-    failure.name_key(call.name.ns, call.name.key);
-    failure.raise(context);
-    return;
-  }
-  sqlite3_result_int64(context, removed);
-}
-
-// fenced_drop_prefix: the beginning of a log that nobody needs any more.
-
-namespace {
-
-// What the seals of the entries up to mark were to the record: the chain goes on from
-// the last of them that stood in it, and late ones leave the sum.
-bool move_seals(Connection* connection, const LogName& name, int64_t mark, StoredRecord* record,
-                Failure* failure) noexcept {
-  Use use(connection, Sql::trimmed_seals);
-  if (use.ready()) {
-    bind_field(use.get(), 1, text_field(name.ns));
-    bind_field(use.get(), 2, text_field(name.key));
-    bind_field(use.get(), 3, integer_field(mark));
-  }
-  while (use.step()) {
+// Takes the seals of the entries up to `mark` into the record. The chain goes on from the last of
+// them that stood in it, and late ones leave the sum.
+void move_seals(Call& call, const LogName& name, int64_t mark, StoredRecord& record) {
+  for (Query rows(call, Sql::trimmed_seals, {name.ns, name.key, mark}); rows.next();) {
     int64_t late = 0;
     Seal seal{};
-    if (!read_integer(use.get(), 0, &late) || !read_16_bytes(use.get(), 1, seal.bytes)) {
-      failure->refuse(reasons::corrupt_entry);
-      return false;
-    }
+    call.require(read_columns(rows, 0, late, seal), reasons::corrupt_entry);
     if (late != 0) {
-      record->late_sum = subtract_seals(record->late_sum, seal);
+      record.late_sum = subtract_seals(record.late_sum, seal);
     } else {
-      record->trim_seal = seal;
+      record.trim_seal = seal;
     }
   }
-  if (use.rc() != SQLITE_OK) {
-    refuse_unreadable(connection, use.rc(), failure);
-  }
-  return use.rc() == SQLITE_OK;
 }
 
-// The record first: by it the trigger knows which entries may go.
-bool trim_locked(Connection* connection, const LogName& name, int64_t through, LogState* log,
-                 int64_t* removed, WriteProgress* progress, Failure* failure) noexcept {
-  const int64_t mark = trimmed_after(through, log->end);
-  if (!log->lives() || mark == log->end.trimmed) {
-    return true;
+// The record is stored first, because it tells the trigger which entries may go.
+int64_t trim(Call& call, const LogName& name, int64_t through, LogState& log) {
+  const int64_t mark = trimmed_after(through, log.end);
+  if (!log.lives() || mark == log.end.trimmed) {
+    return 0;
   }
   note_tail(log);
-  if (!move_seals(connection, name, mark, &log->record, failure)) {
-    return false;
-  }
-  log->record.trimmed = mark;
-  progress->partial = true;
-  return store_record(connection, name, log, failure) &&
-         remove_entries(connection, name, mark, removed, failure);
+  move_seals(call, name, mark, log.record);
+  log.record.trimmed = mark;
+  call.note_write();
+  store_record(call, name, log);
+  return remove_entries(call, name, mark);
 }
 
 }  // namespace
 
-void fenced_drop_prefix(sqlite3_context* context, int, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  OwnerCall call;
-  int64_t through = 0;
+// (namespace, key, epoch, writer): the number of entries that were deleted.
+FENCE_FUNCTION(fenced_delete) {
+  const OwnerCall caller = call.owner_call();
   int64_t removed = 0;
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  const auto write = [&](LogState* log, WriteProgress* progress, Failure* refused) {
-    return trim_locked(connection, call.name, through, log, &removed, progress, refused);
+  const auto judge = [&](Call& asked) {
+    judge_deleter(asked, caller, read_log(asked, caller, judge_mode));
   };
-  if (!scope.entered() || !read_owner_call(connection, values, &call, &failure) ||
-      !read_number(values[4], reasons::bad_through, &through, &failure) ||
-      !run_owner_write(connection, call, write, &failure)) {
-    failure.name_key(call.name.ns, call.name.key);
-    failure.raise(context);
-    return;
-  }
-  sqlite3_result_int64(context, removed);
-}
-
-// Small named values of a key: fenced_put and fenced_remove.
-
-namespace {
-
-struct ValueCall {
-  OwnerCall owner;
-  std::string_view name;
-  std::string_view value;
-};
-
-// (namespace, key, epoch, writer, name)
-bool read_value_call(Connection* connection, sqlite3_value** values, ValueCall* call,
-                     Failure* failure) noexcept {
-  return read_owner_call(connection, values, &call->owner, failure) &&
-         read_name(values[4], reasons::bad_value_name, &call->name, failure);
-}
-
-// *changed false: it is a repeat, and nothing is stored.
-bool put(Connection* connection, const ValueCall& call, bool* changed, Failure* failure) noexcept {
-  const auto write = [&](LogState* log, WriteProgress* progress, Failure* refused) {
-    const LogName& name = call.owner.name;
-    const Claimant& owner = call.owner.claimant;
-    FoundValue found;
-    if (log->lives() &&
-        !read_value(connection, name, log->seal_key, call.name, call.value, &found, refused)) {
-      return false;
+  const auto write = [&] {
+    LogState log = read_log(call, caller, judge_mode);
+    if (judge_deleter(call, caller, log)) {
+      call.note_write();
+      removed = end_life(call, caller.name, {}, log);
+      remember_claim(call, caller);
     }
-    *changed = put_changes(found, owner.epoch);
-    if (!*changed) {
-      return true;
-    }
-    if (!bring_to_life(connection, call.owner, log, progress, refused)) {
-      return false;
-    }
-    progress->partial = true;
-    const StoredValue value{owner.epoch, owner.writer, call.value};
-    return store_value(connection, name, log->seal_key, call.name, value, found.exists, refused);
   };
-  return run_owner_write(connection, call.owner, write, failure);
+  run_durably(call, judge, write, OnRefusal::doom);
+  call.result(removed);
 }
 
-bool remove(Connection* connection, const ValueCall& call, bool* changed,
-            Failure* failure) noexcept {
-  const auto write = [&](LogState* log, WriteProgress* progress, Failure* refused) {
-    FoundValue found;
-    if (!read_value(connection, call.owner.name, log->seal_key, call.name, {}, &found, refused)) {
-      return false;
+// (namespace, key, epoch, writer, through_idx): the number of entries that were trimmed.
+FENCE_FUNCTION(fenced_drop_prefix) {
+  const OwnerCall caller = call.owner_call();
+  const int64_t through = call.number(4, reasons::bad_through);
+  int64_t removed = 0;
+  run_owner_write(call, caller,
+                  [&](LogState& log) { removed = trim(call, caller.name, through, log); });
+  call.result(removed);
+}
+
+// (namespace, key, epoch, writer, name, value): false for a repeat, which stores nothing.
+FENCE_FUNCTION(fenced_put) {
+  const OwnerCall caller = call.owner_call();
+  const std::string_view name = call.name(4, reasons::bad_value_name);
+  const StoredValue value{caller.claimant.epoch, caller.claimant.writer,
+                          call.payload(5, reasons::bad_value)};
+  bool changes = false;
+  run_known_write(call, caller, [&](LogState& log) {
+    const FoundValue found =
+        log.lives() ? read_value(call, caller.name, log.seal_key, name, value.value) : FoundValue();
+    changes = put_changes(found, value.epoch);
+    if (changes) {
+      call.note_write();
+      bring_to_life(call, caller, log);
+      store_value(call, caller.name, log.seal_key, name, value, found.exists);
     }
-    *changed = remove_changes(found);
-    if (!*changed) {
-      return true;
+  });
+  call.result(changes);
+}
+
+// (namespace, key, epoch, writer, name): whether the value was there.
+FENCE_FUNCTION(fenced_remove) {
+  const OwnerCall caller = call.owner_call();
+  const std::string_view name = call.name(4, reasons::bad_value_name);
+  bool changes = false;
+  run_known_write(call, caller, [&](LogState& log) {
+    changes = remove_changes(read_value(call, caller.name, log.seal_key, name, {}));
+    if (changes) {
+      call.note_write();
+      remove_value(call, caller, name);
     }
-    progress->partial = true;
-    return remove_value(connection, call.owner.name, call.owner.claimant, call.name, refused);
-  };
-  return run_owner_write(connection, call.owner, write, failure);
-}
-
-// Ends the call with what became of it.
-void answer(sqlite3_context* context, const ValueCall& call, bool done, bool changed,
-            Failure* failure) noexcept {
-  if (done) {
-    sqlite3_result_int(context, changed ? 1 : 0);
-    return;
-  }
-  failure->name_key(call.owner.name.ns, call.owner.name.key);
-  failure->raise(context);
-}
-
-}  // namespace
-
-void fenced_put(sqlite3_context* context, int, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  ValueCall call;
-  bool changed = false;
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  const bool done = scope.entered() && read_value_call(connection, values, &call, &failure) &&
-                    read_bytes(values[5], reasons::bad_value, &call.value, &failure) &&
-                    put(connection, call, &changed, &failure);
-  answer(context, call, done, changed, &failure);
-}
-
-void fenced_remove(sqlite3_context* context, int, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  ValueCall call;
-  bool changed = false;
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  const bool done = scope.entered() && read_value_call(connection, values, &call, &failure) &&
-                    remove(connection, call, &changed, &failure);
-  answer(context, call, done, changed, &failure);
+  });
+  call.result(changes);
 }
 
 }  // namespace fence

@@ -1,93 +1,69 @@
-// Finds the copies of main's file that are attached beside it and that the transaction writes.
+#include "sqlite_ext/protect/attached_copies.h"
+
 #include <cstring>
 
-#include "sqlite_ext/base/row.h"
-#include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/own_rows.h"
-#include "sqlite_ext/protect/protected_tables.h"
+#include "sqlite_ext/engine/query.h"
 
 namespace fence {
 
 namespace {
 
-// The first SQLite that can name its schemas without a statement.
-constexpr int names_schemas = 3039000;
-constexpr int first_attached = 2;  // 0 is main, 1 is temp
+// What cannot be read is no fenced file, or one to which nothing can be written now. But an
+// interrupt or a lack of memory says nothing about the file.
+bool has_seal_key(Call& call, const char* schema, const SealKey& seal_key) {
+  Attempt attempt(call);
+  OneOffQuery row(attempt, "SELECT seal_key FROM \"%.*w\".fence_control_v1", schema);
+  const bool has = row.next() && row.blob(0) == Field(seal_key).bytes;
+  if (const int rc = attempt.failure().rc(); rc == SQLITE_NOMEM || rc == SQLITE_INTERRUPT) {
+    call.adopt(attempt);
+  }
+  return has;
+}
 
 }  // namespace
 
-// What cannot be read is no fenced file, or one to which nothing can be written now.
-bool AttachedCopies::is_copy(Connection* connection, const char* schema,
-                             const SealKey& seal_key) noexcept {
-  OwnRows rows(connection);
-  Failure unread;
-  return rows.start("SELECT seal_key FROM \"%.*w\".fence_control_v1", schema, &unread) &&
-         rows.step(&unread) &&
-         rows.blob(0) ==
-             std::string_view(reinterpret_cast<const char*>(seal_key.bytes), sizeof seal_key.bytes);
-}
-
-bool AttachedCopies::judge(Connection* connection, const char* schema, const SealKey& seal_key,
-                           bool* copy, Failure* failure) noexcept {
-  if (sqlite3_txn_state(connection->db, schema) != SQLITE_TXN_WRITE) {
-    return true;
-  }
-  for (const Name* one = judged_; one != nullptr; one = one->next) {
-    if (std::strcmp(one->text, schema) == 0) {
-      *copy |= one->copy;
-      return true;
-    }
-  }
-  auto* name = arena_.make<Name>();
-  const char* text = arena_.copy(schema);
-  if (arena_.failed()) {
-    failure->out_of_memory();
+bool AttachedCopies::is_written_copy(Call& call, const char* name, const SealKey& seal_key) {
+  if (sqlite3_txn_state(call.db(), name) != SQLITE_TXN_WRITE) {
     return false;
   }
-  *name = {judged_, text, is_copy(connection, text, seal_key)};
-  judged_ = name;
-  *copy |= name->copy;
-  return true;
+  for (const Schema* one = judged_; one != nullptr; one = one->next) {
+    if (std::strcmp(one->name, name) == 0) {
+      return one->is_copy;
+    }
+  }
+  auto* schema = arena_.make<Schema>();
+  const char* kept_name = arena_.copy(name);
+  call.require_memory(schema != nullptr && kept_name != nullptr);
+  const bool is_copy = call.ok() && has_seal_key(call, kept_name, seal_key);
+  if (call.ok()) {
+    *schema = {judged_, kept_name, is_copy};
+    judged_ = schema;
+  }
+  return is_copy;
 }
 
-bool AttachedCopies::find_written(Connection* connection, const SealKey& seal_key, bool* found,
-                                  Failure* failure) noexcept {
-  *found = false;
-  if (sqlite3_libversion_number() >= names_schemas) {
-    const char* schema = nullptr;
-    for (int i = first_attached; (schema = sqlite3_db_name(connection->db, i)) != nullptr; ++i) {
-      if (!judge(connection, schema, seal_key, found, failure)) {
-        return false;
+bool AttachedCopies::any_written(Call& call, const SealKey& seal_key) {
+  bool found = false;
+  if (can_name_schemas()) {
+    for (int i = first_attached; call.ok(); ++i) {
+      const char* name = sqlite3_db_name(call.db(), i);
+      if (name == nullptr) {
+        break;
       }
+      found |= is_written_copy(call, name, seal_key);
     }
-    return true;
+    return found;
   }
-  Use use(connection, Sql::database_list);
-  while (use.step()) {
-    std::string_view schema;
-    if (sqlite3_column_int(use.get(), 0) < first_attached || !read_text(use.get(), 1, &schema)) {
-      continue;
-    }
-    char* text = sqlite3_mprintf("%.*s", static_cast<int>(schema.size()), schema.data());
-    const bool judged = text != nullptr && judge(connection, text, seal_key, found, failure);
-    sqlite3_free(text);
-    if (!judged) {
-      failure->out_of_memory();
-      return false;
+  for (PlainQuery schemas(call, Sql::database_list); schemas.next();) {
+    std::string_view name;  // SQLite puts a NUL behind it.
+    if (schemas.integer(0) >= first_attached && read_column(schemas, 1, name)) {
+      found |= is_written_copy(call, name.data(), seal_key);
     }
   }
-  if (use.rc() != SQLITE_OK) {
-    failure->pass_on(connection->db, use.rc());
-  }
-  return use.rc() == SQLITE_OK;
+  return found;
 }
 
-bool AttachedCopies::none_attached(sqlite3* db) noexcept {
-  return sqlite3_libversion_number() >= names_schemas &&
-         sqlite3_db_name(db, first_attached) == nullptr;
-}
-
-void AttachedCopies::forget() noexcept {
+void AttachedCopies::forget() {
   judged_ = nullptr;
   arena_.clear();
 }

@@ -1,17 +1,15 @@
-// fence_protect and fence_unprotect: whose a table's rows are, from the next statement on.
+// fence_protect and fence_unprotect say whose a table's rows are, from the next statement on.
 #include "sqlite_ext/protect/protect_calls.h"
 
 #include "core/base/argument.h"
+#include "core/base/limit.h"
 #include "core/base/name.h"
-#include "sqlite_ext/base/arena.h"
-#include "sqlite_ext/engine/arguments.h"
-#include "sqlite_ext/engine/functions.h"
-#include "sqlite_ext/engine/own_rows.h"
 #include "sqlite_ext/protect/protected_tables.h"
 #include "sqlite_ext/protect/protection_parts.h"
+#include "sqlite_ext/protect/refuse.h"
 #include "sqlite_ext/protect/registry_view.h"
 #include "sqlite_ext/protect/spelled_name.h"
-#include "sqlite_ext/txn/write_scope.h"
+#include "sqlite_ext/txn/function.h"
 
 namespace fence {
 
@@ -25,221 +23,189 @@ const Reason no_replication = {
 enum class Source : unsigned char {
   caller,
   registry,
-  copy,  // a schema-only copy, which has no shard spaces yet
+  copy,  // A schema-only copy has no shard spaces yet.
 };
 
-struct ProtectCall {
-  explicit ProtectCall(Arena* memory) noexcept : arena(memory) {}
-
-  StoredProtection wanted;
-  TextList columns;
-  Arena* arena;
-  bool has_reader = false;
+struct Request {
   Source source = Source::caller;
+  StoredProtection wanted = {};
+  ColumnNames columns = {};  // These are the key columns as a caller has spelled them.
+  bool has_reader = false;
 };
-
-bool refuse(const Reason& reason, const char* fault, Failure* failure) noexcept {
-  Refusal refusal;
-  refusal.reason = &reason;
-  refusal.fault = fault;
-  failure->refuse(refusal);
-  return false;
-}
-
-// The words live as long as the arena.
-bool refuse_about(const Reason& reason, std::string_view words, Arena* arena,
-                  Failure* failure) noexcept {
-  if (const char* copy = arena->copy(words)) {
-    return refuse(reason, copy, failure);
-  }
-  failure->out_of_memory();
-  return false;
-}
-
-bool read_columns(Connection* connection, sqlite3_value* value, ProtectCall* call,
-                  Failure* failure) noexcept {
-  return read_json(value, &call->wanted.key_columns, failure) &&
-         read_column_list(connection, call->wanted.key_columns, lists::key_columns, call->arena,
-                          &call->columns, failure);
-}
-
-// (by, subscriber), of which the call may have none.
-bool read_policies(int count, sqlite3_value** values, ProtectCall* call,
-                   Failure* failure) noexcept {
-  std::string_view name;
-  if (count > 4 && (sqlite3_value_type(values[4]) != SQLITE_TEXT ||
-                    !read_bytes(values[4], reasons::bad_authority, &name, failure) ||
-                    !parse_authority(name, &call->wanted.authority))) {
-    return refuse(reasons::bad_authority, "", failure);
-  }
-  if (count > 5 && (sqlite3_value_type(values[5]) != SQLITE_TEXT ||
-                    !read_bytes(values[5], reasons::bad_subscriber, &name, failure) ||
-                    !parse_subscriber(name, &call->wanted.subscriber))) {
-    return refuse(reasons::bad_subscriber, "", failure);
-  }
-  // SQLite has no replication worker, and a changeset fires the triggers like any statement.
-  return call->wanted.subscriber == Subscriber::refuse || refuse(no_replication, "", failure);
-}
 
 // (relation, namespace[, key_columns[, key[, by[, subscriber]]]])
-bool read_call(Connection* connection, int count, sqlite3_value** values, ProtectCall* call,
-               Failure* failure) noexcept {
-  StoredProtection* wanted = &call->wanted;
-  wanted->key_columns = "[]";
-  if (!read_relation(values[0], &wanted->relation, failure) ||
-      !read_name(values[1], reasons::bad_namespace, &wanted->ns, failure) ||
-      (count > 2 && !read_columns(connection, values[2], call, failure))) {
-    return false;
+Request read_request(SqlCall& call) {
+  Request request = {.has_reader = may_have_reader(call.db())};
+  StoredProtection& wanted = request.wanted;
+  wanted.relation = read_relation(call);
+  wanted.ns = call.name(1, reasons::bad_namespace);
+  // Only these refusals name the namespace. It is not to blame for what is wrong with the table.
+  const About about(call, {wanted.ns, {}});
+  if (call.is_given(2)) {
+    request.columns = read_column_list(call, read_json(call, 2), lists::key_columns);
   }
-  if (count > 3 && sqlite3_value_type(values[3]) != SQLITE_NULL) {
-    std::string_view key;
-    if (!read_text_key(values[3], reasons::bad_constant_key, &key, failure)) {
-      return false;
-    }
-    wanted->key = key;
+  if (!call.is_null(3)) {
+    wanted.key = call.key(3, reasons::bad_constant_key);
   }
-  const Reason* reason = judge_key_choice(wanted->key.known, call->columns.count);
-  return reason == nullptr ? read_policies(count, values, call, failure)
-                           : refuse(*reason, "", failure);
+  call.check(judge_key_choice(wanted.key.known, static_cast<int>(request.columns.size())));
+  if (call.is_given(4)) {
+    call.require(parse_authority(call.text(4), &wanted.authority), reasons::bad_authority);
+  }
+  if (call.is_given(5)) {
+    call.require(parse_subscriber(call.text(5), &wanted.subscriber), reasons::bad_subscriber);
+  }
+  // SQLite has no replication worker, and a changeset fires the triggers like any statement.
+  call.require(wanted.subscriber == Subscriber::refuse, no_replication);
+  return request;
 }
 
-// A table that was renamed keeps its triggers: the names are then taken on it.
-bool check_names_free(const SchemaRows& schema, const ProtectionSql& sql, const char* table,
-                      Arena* arena, Failure* failure) noexcept {
-  for (int i = 0; i < 2 * protection_parts; ++i) {
-    const char* name = sql.name(static_cast<ProtectionPart>(i / 2));
-    const SchemaObject* row = schema.find(name, i % 2 != 0);
-    if (row != nullptr && (i % 2 != 0 || !same_name(row->table, table))) {
-      const std::string_view part = shortened_name(row->name);
-      const std::string_view holder = shortened_name(row->table);
-      const char* words = arena->adopt(sqlite3_mprintf(
-          "%.*s already exists on table \"%.*s\" (protect that table again, or call "
-          "fence_unprotect with its former name)",
-          static_cast<int>(part.size()), part.data(), static_cast<int>(holder.size()),
-          holder.data()));
-      return words == nullptr ? (failure->out_of_memory(), false)
-                              : refuse(reasons::cannot_protect, words, failure);
-    }
-  }
-  return true;
+void refuse_taken_name(Call& call, const SchemaObject& object) {
+  const std::string_view part = shortened_name(object.name);
+  const std::string_view holder = shortened_name(object.table);
+  const char* words = call.keep(sqlite3_mprintf(
+      "%.*s already exists on table \"%.*s\" (protect that table again, or call "
+      "fence_unprotect with its former name)",
+      static_cast<int>(part.size()), part.data(), static_cast<int>(holder.size()), holder.data()));
+  call.refuse(refusal_of(reasons::cannot_protect, words));
 }
 
-// Finds the row of a table that was renamed to this one: its triggers stand here.
-bool find_renamed(const ProtectionRow* rows, const SchemaRows& schema, const char* table,
-                  const ProtectionRow** renamed, Failure* failure) noexcept {
-  for (const ProtectionRow* row = rows; row != nullptr; row = row->next) {
+// A table that was renamed keeps its triggers, so their names are then taken.
+void check_names_free(Call& call, const SchemaRows& schema, const ProtectionSql& sql) {
+  for (int i = 0; i < protection_parts && call.ok(); ++i) {
+    const char* name = sql.name(static_cast<ProtectionPart>(i));
+    const SchemaObject* part = schema.find(name, false);
+    if (part != nullptr && !same_name(part->table, sql.table_name())) {
+      refuse_taken_name(call, *part);
+    } else if (const SchemaObject* table = schema.find(name, true)) {
+      refuse_taken_name(call, *table);
+    }
+  }
+}
+
+// Returns the row of a table that was renamed to this one, whose triggers stand here, or null.
+const ProtectionRow* find_renamed(Call& call, const ProtectionRow* rows, const SchemaRows& schema,
+                                  std::string_view table) {
+  const ProtectionRow* renamed = nullptr;
+  for (const ProtectionRow* row = rows; row != nullptr && call.ok(); row = row->next) {
     const std::string_view old = row->stored.relation;
     if (old.empty() || schema.find(old, true) != nullptr) {
       continue;
     }
-    char* name = sqlite3_mprintf("%s%.*s_%s", protection_prefix, static_cast<int>(old.size()),
-                                 old.data(), part_name(ProtectionPart::update));
-    if (name == nullptr) {
-      failure->out_of_memory();
-      return false;
-    }
-    const SchemaObject* trigger = schema.find(name, false);
+    char* name = print_part_name(old, ProtectionPart::update);
+    call.require_memory(name != nullptr);
+    const SchemaObject* trigger = name == nullptr ? nullptr : schema.find(name, false);
     sqlite3_free(name);
     if (trigger != nullptr && same_name(trigger->table, table)) {
-      *renamed = row;
+      renamed = row;
     }
   }
-  return true;
+  return renamed;
 }
 
-// By shard is by nobody where the namespace has no shards.
-bool check_has_space(Connection* connection, ProtectCall* call, const char* table,
-                     Failure* failure) noexcept {
-  if (call->wanted.authority != Authority::shard || call->source != Source::caller) {
-    return true;
+// Nobody could write a table that is protected by shard, if its namespace has no shards.
+void check_has_space(Call& call, std::string_view ns, std::string_view table) {
+  if (!read_namespace(call, ns).space.bound()) {
+    const About about(call, {ns, {}});
+    call.refuse(refusal_of(reasons::no_space_of_table, call.copy(shortened_name(table))));
   }
-  NamespaceState state;
-  if (!read_namespace(connection, call->wanted.ns, &state, failure)) {
-    return false;
-  }
-  if (state.space.bound()) {
-    return true;
-  }
-  refuse_about(reasons::no_space_of_table, shortened_name(table), call->arena, failure);
-  failure->name_key(call->wanted.ns, {});
-  return false;
 }
 
-bool protect_locked(Connection* connection, ProtectCall* call, WriteProgress* progress,
-                    Failure* failure) noexcept {
+// What the file has of a table that is about to be protected.
+struct Existing {
+  Arena arena;  // The call's memory would keep all rows once for each table of a repair.
   Control control;
-  ProtectionRow* rows = nullptr;
-  const ProtectionRow* renamed = nullptr;
+  const ProtectionRow* rows = nullptr;
   SchemaRows schema;
   TableShape shape;
-  ProtectionSql sql;
-  if (!read_control(connection, &control, failure) ||
-      !read_protections(connection, control, call->arena, &rows, failure) ||
-      !schema.read(connection, failure) ||
-      !(call->source != Source::caller
-            ? shape.read(connection, call->wanted.relation, nullptr, failure)
-            : read_spelled_table(connection, &call->wanted, &call->columns, &shape, call->arena,
-                                 failure)) ||
-      (shape.exists() && !find_renamed(rows, schema, shape.name(), &renamed, failure))) {
-    return false;
+  const ProtectionRow* own = nullptr;
+  const ProtectionRow* renamed = nullptr;
+};
+
+// It completes a caller's request with the real names, and with the settings that the table had.
+void read_existing(Call& call, Request& request, Existing& existing) {
+  existing.control = read_control(call);
+  existing.rows = read_protections(call, existing.control, existing.arena);
+  existing.schema.read(call);
+  StoredProtection& wanted = request.wanted;
+  existing.shape.read(call, wanted.relation);
+  if (request.source == Source::caller) {
+    if (!existing.shape.exists()) {
+      wanted.relation = spelled_table(call, wanted.relation);
+      existing.shape.read(call, wanted.relation);
+    }
+    const About about(call, {wanted.ns, {}});
+    wanted.key_columns = respell_columns(call, existing.shape, lists::key_columns, request.columns);
   }
-  const ProtectionRow* before = shape.exists() ? find_protection(rows, shape.name()) : nullptr;
-  const ProtectionRow* earlier = renamed == nullptr ? before : renamed;
-  if (call->source == Source::caller && earlier != nullptr) {
-    call->wanted.settings = earlier->stored.settings;
+  if (existing.shape.exists()) {
+    existing.renamed = find_renamed(call, existing.rows, existing.schema, existing.shape.name());
+    existing.own = find_protection(existing.rows, existing.shape.name());
   }
-  if (!sql.make(connection, call->wanted, shape, identity_of(control.seal_key),
-                KeyFunction::deferring, failure)) {
-    return false;
+  const ProtectionRow* earlier = existing.renamed == nullptr ? existing.own : existing.renamed;
+  if (request.source == Source::caller && earlier != nullptr) {
+    wanted.settings = earlier->stored.settings;
   }
-  if (sql.fault() != nullptr) {
-    // The original was broken too. The table refuses writes, and fence_doctor says why.
-    return call->source == Source::copy ||
-           refuse_about(reasons::cannot_protect, sql.fault(), call->arena, failure);
-  }
-  if (!check_has_space(connection, call, shape.name(), failure) ||
-      !check_names_free(schema, sql, shape.name(), call->arena, failure) ||
-      (call->has_reader && !check_no_index(connection, Parts::on, shape.name(), failure))) {
-    return false;
-  }
-  progress->partial = true;
-  StoredProtection stored = call->wanted;
-  stored.relation = before == nullptr ? std::string_view(shape.name()) : before->stored.relation;
+}
+
+void replace_protection(Call& call, const Request& request, const Existing& existing,
+                        const ProtectionSql& sql) {
+  const std::string_view table = existing.shape.name();
+  StoredProtection stored = request.wanted;
+  stored.relation = existing.own == nullptr ? table : existing.own->stored.relation;
   stored.key_columns = sql.key_columns();
-  if ((renamed != nullptr &&
-       !remove_protection(connection, control, renamed->stored.relation, failure)) ||
-      !remove_protections(connection, control, rows, shape.name(), before, failure) ||
-      !drop_parts(connection, Parts::on, shape.name(), failure)) {
-    return false;
+  call.note_write();
+  if (existing.renamed != nullptr) {
+    remove_protection(call, existing.control, existing.renamed->stored.relation);
   }
-  const OpenReader way_out(connection->db);  // not before: with one SQLite drops no index
-  return make_parts(connection, sql, failure) &&
-         store_protection(connection, control, stored, before != nullptr, failure) &&
-         (call->source == Source::copy || write_protect_calls(connection, failure)) &&
-         prepare_end(connection, failure);
+  remove_protections(call, existing.control, existing.rows, table, existing.own);
+  drop_parts(call, Parts::on, table);
+  const OpenReader way_out(call);  // It comes only now, because SQLite drops no index beside it.
+  make_parts(call, sql);
+  store_protection(call, existing.control, stored, existing.own != nullptr);
+  if (request.source != Source::copy) {
+    write_protect_calls(call);
+  }
+  prepare_end(call);
 }
 
-bool unprotect_locked(Connection* connection, std::string_view relation, bool has_reader,
-                      Arena* arena, WriteProgress* progress, Failure* failure) noexcept {
-  NamedProtection found;
-  if (!find_named_protection(connection, relation, arena, &found, failure)) {
-    return false;
+void protect(Call& call, Request request) {
+  Existing existing;
+  read_existing(call, request, existing);
+  const FileIdentity file = identity_of(existing.control.seal_key);
+  ProtectionSql sql;
+  sql.make(call, request.wanted, existing.shape, file, KeyFunction::deferring);
+  if (sql.fault() != nullptr) {
+    // The original of a copy was broken too. The table refuses writes, and fence_doctor says why.
+    if (request.source != Source::copy) {
+      call.refuse(refusal_of(reasons::cannot_protect, call.copy(sql.fault())));
+    }
+    return;
   }
-  const ProtectionRow* row = found.row;
-  if (has_reader && !check_no_index(connection, Parts::on_and_of, row->stored.relation, failure)) {
-    return false;
+  if (request.source == Source::caller && request.wanted.authority == Authority::shard) {
+    check_has_space(call, request.wanted.ns, sql.table_name());
   }
-  progress->partial = true;
-  const char* table = arena->copy(row->stored.relation);
-  if (table == nullptr) {
-    failure->out_of_memory();
+  check_names_free(call, existing.schema, sql);
+  if (request.has_reader) {
+    check_no_index(call, Parts::on, sql.table_name());
   }
-  return table != nullptr && drop_parts(connection, Parts::on_and_of, table, failure) &&
-         remove_protections(connection, found.control, found.rows, table, nullptr, failure) &&
-         write_protect_calls(connection, failure);
+  replace_protection(call, request, existing, sql);
 }
 
-bool needs_repair(const TableState& state) noexcept {
+void unprotect(Call& call, std::string_view relation, bool has_reader) {
+  const NamedProtection found = find_named_protection(call, relation);
+  if (!call.ok()) {
+    return;
+  }
+  const std::string_view table = found.row->stored.relation;
+  if (has_reader) {
+    check_no_index(call, Parts::on_and_of, table);
+  }
+  call.note_write();
+  drop_parts(call, Parts::on_and_of, table);
+  remove_protections(call, found.control, found.rows, table, nullptr);
+  write_protect_calls(call);
+}
+
+bool needs_repair(const TableState& state) {
   for (int i = 0; i < protection_parts; ++i) {
     const auto part = static_cast<ProtectionPart>(i);
     // No trigger can compare a listed column that the table has lost.
@@ -252,154 +218,118 @@ bool needs_repair(const TableState& state) noexcept {
 }
 
 // A script without BEGIN may be about to refill an empty table, and would be refused.
-bool needs_repair_at_load(Connection* connection, const TableState& state) noexcept {
+bool needs_repair_at_load(Call& call, const TableState& state) {
   return state.part(ProtectionPart::insert) == PartState::missing &&
          state.part(ProtectionPart::remove) == PartState::missing &&
-         has_rows(connection, state.shape().name());
+         has_rows(call, state.shape().name());
+}
+
+// Returns whether the table was repaired. A refusal only counts once something was written for it.
+bool try_repair(Call& call, const StoredProtection& stored, bool has_reader) {
+  const bool had_written = call.take_written();
+  Attempt attempt(call);
+  protect_again(attempt, stored, has_reader);
+  const bool has_written = call.take_written();
+  if (had_written || has_written) {
+    call.note_write();
+  }
+  if (has_written || attempt.failure().code() == Code::none) {
+    call.adopt(attempt);
+  }
+  return attempt.ok();
 }
 
 }  // namespace
 
-bool has_rows(Connection* connection, std::string_view relation) noexcept {
-  OwnRows rows(connection);
-  Failure unread;
-  return rows.start("SELECT 1 FROM main.\"%.*w\"", relation, &unread) && rows.step(&unread);
+std::string_view read_relation(SqlCall& call) {
+  const std::string_view relation = call.text(0);
+  call.require(call.type(0) == SQLITE_TEXT && relation.size() <= longest_sqlite_payload,
+               reasons::bad_relation);
+  call.require(call.ok() && is_utf8(relation), reasons::relation_not_utf8);
+  return relation;
 }
 
-bool read_relation(sqlite3_value* value, std::string_view* relation, Failure* failure) noexcept {
-  if (sqlite3_value_type(value) != SQLITE_TEXT ||
-      !read_bytes(value, reasons::bad_relation, relation, failure)) {
-    return refuse(reasons::bad_relation, "", failure);
-  }
-  return is_utf8(*relation) || refuse(reasons::relation_not_utf8, "", failure);
-}
-
-bool find_named_protection(Connection* connection, std::string_view relation, Arena* arena,
-                           NamedProtection* found, Failure* failure) noexcept {
-  if (!read_control(connection, &found->control, failure) ||
-      !read_protections(connection, found->control, arena, &found->rows, failure)) {
-    return false;
-  }
-  found->row = find_protection(found->rows, relation);
-  if (found->row == nullptr) {
+NamedProtection find_named_protection(Call& call, std::string_view relation) {
+  const Control control = read_control(call);
+  const ProtectionRow* rows = read_protections(call, control, call.memory());
+  const ProtectionRow* row = find_protection(rows, relation);
+  if (row == nullptr) {
     // A table of exactly that name must not make another one lose its protection.
     TableShape named;
-    if (!named.read(connection, relation, nullptr, failure)) {
-      return false;
-    }
-    found->row =
-        named.exists() ? nullptr : find_protection(found->rows, spelled_table(relation, arena));
+    named.read(call, relation);
+    row = named.exists() ? nullptr : find_protection(rows, spelled_table(call, relation));
   }
-  if (arena->failed()) {
-    failure->out_of_memory();
-    return false;
+  if (row == nullptr) {
+    call.refuse(refusal_of(reasons::not_protected, call.copy(shortened_name(relation))));
   }
-  if (found->row == nullptr) {
-    refuse_about(reasons::not_protected, shortened_name(relation), arena, failure);
-  }
-  return found->row != nullptr;
+  return {control, rows, call.ok() ? row : nullptr};
 }
 
-bool protect_again(Connection* connection, const StoredProtection& wanted, bool has_reader,
-                   Arena* arena, WriteProgress* progress, Failure* failure) noexcept {
-  ProtectCall call(arena);
-  call.wanted = wanted;
-  call.has_reader = has_reader;
-  call.source = Source::registry;
-  return protect_locked(connection, &call, progress, failure);
+void change_protection(Call& call, Write write) {
+  if (call.ok()) {
+    run_durably(
+        call, [](Call& /*unused*/) {}, write, OnRefusal::doom);
+    call.connection()->protected_tables.forget();
+  }
 }
 
-bool protect_copied(Connection* connection, const StoredProtection& wanted, Arena* arena,
-                    WriteProgress* progress, Failure* failure) noexcept {
-  ProtectCall call(arena);
-  call.wanted = wanted;
-  call.source = Source::copy;
-  return protect_locked(connection, &call, progress, failure);
+void protect_again(Call& call, const StoredProtection& wanted, bool has_reader) {
+  protect(call, {.source = Source::registry, .wanted = wanted, .has_reader = has_reader});
 }
 
-bool repair_protections(Connection* connection, bool has_reader, int* count,
-                        WriteProgress* progress, Failure* failure) noexcept {
-  Arena arena;
-  Control control;
-  ProtectionRow* rows = nullptr;
+void protect_copied(Call& call, const StoredProtection& wanted) {
+  protect(call, {.source = Source::copy, .wanted = wanted});
+}
+
+int repair_protections(Call& call, bool has_reader) {
+  Attempt reading(call);
+  const Control control = read_control(reading);
+  const ProtectionRow* rows = read_protections(reading, control, call.memory());
   SchemaRows schema;
-  if (Failure unread; !read_control(connection, &control, &unread) ||
-                      !read_protections(connection, control, &arena, &rows, &unread) ||
-                      (rows != nullptr && !schema.read(connection, &unread))) {
-    if (unread.code() == Code::none) {
-      *failure = unread;
-    }
-    return !failure->failed();
+  if (rows != nullptr) {
+    schema.read(reading);
   }
-  for (const ProtectionRow* row = rows; row != nullptr; row = row->next) {
-    TableState state;
-    const ProtectionRow* renamed = nullptr;
+  if (reading.failure().code() == Code::none) {
+    call.adopt(reading);
+  }
+  if (!reading.ok()) {
+    return 0;
+  }
+  const FileIdentity file = identity_of(control.seal_key);
+  int repaired = 0;
+  for (const ProtectionRow* row = rows; row != nullptr && call.ok(); row = row->next) {
     // Storing a modified row again would give it a valid checksum.
     if (!row->sound() || find_protection(rows, row->stored.relation) != row) {
       continue;
     }
-    if (!state.read(connection, *row, identity_of(control.seal_key), schema, failure) ||
-        (needs_repair(state) &&
-         !find_renamed(rows, schema, state.shape().name(), &renamed, failure))) {
-      return false;
-    }
+    TableState state;
+    state.read(call, *row, file, schema);
     // If another protected table has taken this name, only the caller knows whose settings apply.
-    if (!needs_repair(state) || renamed != nullptr ||
-        (connection->repairs_at_load && !needs_repair_at_load(connection, state))) {
-      continue;
-    }
-    WriteProgress written;
-    Failure failed;
-    const bool done = protect_again(connection, row->stored, has_reader, &arena, &written, &failed);
-    progress->partial |= written.partial;
-    if (done) {
-      ++*count;
-    } else if (written.partial || failed.code() == Code::none) {
-      *failure = failed;
-      return false;
+    const bool is_due = needs_repair(state) &&
+                        find_renamed(call, rows, schema, state.shape().name()) == nullptr &&
+                        (!call.connection()->repairs_at_load || needs_repair_at_load(call, state));
+    if (is_due && call.ok() && try_repair(call, row->stored, has_reader)) {
+      ++repaired;
     }
   }
-  return true;
+  return repaired;
 }
 
-void fence_protect(sqlite3_context* context, int count, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  Arena arena;
-  ProtectCall call(&arena);
-  call.has_reader = may_have_reader(connection->db);
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  const auto write = [&](WriteProgress* progress, Failure* refused) {
-    return protect_locked(connection, &call, progress, refused);
-  };
-  const auto read = [&] {
-    const bool sound = read_call(connection, count, values, &call, &failure);
-    if (!sound) {
-      // Of what is wrong with a table no namespace is to blame.
-      failure.name_key(call.wanted.ns, {});
-    }
-    return sound;
-  };
-  if (!scope.entered() || !read() || !change_protection(connection, write, &failure)) {
-    failure.raise(context);
-  }
+bool has_rows(Call& call, std::string_view relation) {
+  Attempt attempt(call);
+  return OneOffQuery(attempt, "SELECT 1 FROM main.\"%.*w\"", relation).next();
 }
 
-// (relation); also of a table that was dropped meanwhile.
-void fence_unprotect(sqlite3_context* context, int, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  Arena arena;
-  std::string_view relation;
-  const bool has_reader = may_have_reader(connection->db);
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  const auto write = [&](WriteProgress* progress, Failure* refused) {
-    return unprotect_locked(connection, relation, has_reader, &arena, progress, refused);
-  };
-  if (!scope.entered() || !read_relation(values[0], &relation, &failure) ||
-      !change_protection(connection, write, &failure)) {
-    failure.raise(context);
-  }
+FENCE_FUNCTION(fence_protect) {
+  const Request request = read_request(call);
+  change_protection(call, [&] { protect(call, request); });
+}
+
+// (relation) also names a table that was dropped meanwhile.
+FENCE_FUNCTION(fence_unprotect) {
+  const bool has_reader = may_have_reader(call.db());
+  const std::string_view relation = read_relation(call);
+  change_protection(call, [&] { unprotect(call, relation, has_reader); });
 }
 
 }  // namespace fence

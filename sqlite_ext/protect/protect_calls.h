@@ -2,50 +2,42 @@
 #ifndef FENCE_SQLITE_EXT_PROTECT_CALLS_H
 #define FENCE_SQLITE_EXT_PROTECT_CALLS_H
 
+#include "sqlite_ext/state/protection_store.h"
 #include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
 
-bool read_relation(sqlite3_value* value, std::string_view* relation, Failure* failure) noexcept;
+// Reads the first argument, which names a table. Anything but a UTF-8 text is ZF010.
+std::string_view read_relation(SqlCall& call);
 
 // The table that a call names, among all that are protected.
 struct NamedProtection {
   Control control;
-  ProtectionRow* rows = nullptr;
-  const ProtectionRow* row = nullptr;
+  const ProtectionRow* rows = nullptr;
+  const ProtectionRow* row = nullptr;  // It is null exactly if the call has failed.
 };
 
-// ZF012 if it is not protected.
-bool find_named_protection(Connection* connection, std::string_view relation, Arena* arena,
-                           NamedProtection* found, Failure* failure) noexcept;
+// Fails with ZF012 if the table is not protected.
+NamedProtection find_named_protection(Call& call, std::string_view relation);
 
-// Protects a table again, with other settings. has_reader: see may_have_reader. A failure points
-// into the arena. Under main's write lock.
-bool protect_again(Connection* connection, const StoredProtection& wanted, bool has_reader,
-                   Arena* arena, WriteProgress* progress, Failure* failure) noexcept;
+// Runs a write that changes how a table is protected. It is flushed like a claim, because a power
+// cut must not bring back an exception that was withdrawn.
+void change_protection(Call& call, Write write);
+
+// The next three need main's write lock. `has_reader` is the answer of may_have_reader.
+
+// Protects a table again, with other settings.
+void protect_again(Call& call, const StoredProtection& wanted, bool has_reader);
 
 // The same for a table of a schema-only copy, which may have been broken in the original too.
-bool protect_copied(Connection* connection, const StoredProtection& wanted, Arena* arena,
-                    WriteProgress* progress, Failure* failure) noexcept;
+void protect_copied(Call& call, const StoredProtection& wanted);
 
-// Protects each registered table again that has lost a part of its protection, and adds their
-// number to *count. It needs main's write lock. A refusal that comes before any write is no
-// failure, because fence_doctor reports the table.
-bool repair_protections(Connection* connection, bool has_reader, int* count,
-                        WriteProgress* progress, Failure* failure) noexcept;
+// Protects each registered table again that has lost a part of its protection, and returns their
+// number. A refusal that comes before any write is no failure, as fence_doctor reports the table.
+int repair_protections(Call& call, bool has_reader);
 
-// Does the table exist and have a row? False also if it cannot be read.
-bool has_rows(Connection* connection, std::string_view relation) noexcept;
-
-// Runs write(WriteProgress*, Failure*), which changes how a table is protected. It is flushed like
-// a claim, because a power cut must not bring back an exception that was withdrawn.
-template <typename Write>
-bool change_protection(Connection* connection, Write write, Failure* failure) noexcept {
-  const auto judge = [](Failure*) { return true; };
-  const bool done = run_durably(connection, judge, write, failure, OnRefusal::doom);
-  connection->protected_tables.forget();
-  return done;
-}
+// Whether the table exists, can be read and has a row. It never fails the call.
+bool has_rows(Call& call, std::string_view relation);
 
 }  // namespace fence
 

@@ -1,6 +1,6 @@
 #include "sqlite_ext/protect/protection_parts.h"
 
-#include "sqlite_ext/engine/own_rows.h"
+#include "sqlite_ext/engine/query.h"
 
 namespace fence {
 
@@ -20,70 +20,59 @@ constexpr const char* parts_on_and_of =
     " (tbl_name COLLATE NOCASE = protected OR"
     " rtrim(name, 'abcdefghijklmnopqrstuvwxyz') COLLATE NOCASE = 'fence_p_' || protected || '_')";
 
-const char* query_for(Parts parts) noexcept {
-  return parts == Parts::on ? parts_on : parts_on_and_of;
+const char* query_for(Parts parts) { return parts == Parts::on ? parts_on : parts_on_and_of; }
+
+struct Part {
+  std::string_view name;
+  bool is_index;
+
+  bool operator==(const Part&) const = default;
+};
+
+// The query has ended when it returns, as it would be in the way of a DROP.
+std::optional<Part> find_part(Call& call, Parts parts, std::string_view table) {
+  OneOffQuery row(call, query_for(parts), table);
+  if (!row.next()) {
+    return std::nullopt;
+  }
+  return Part{call.copy(row.text(0)), row.text(1) == "index"};
 }
 
-bool refuse_beside_reader(Failure* failure) noexcept {
-  failure->refuse(beside_reader);
-  return false;
+void drop_part(Call& call, const Part& part) {
+  const char* format = part.is_index ? "DROP INDEX main.\"%.*w\"" : "DROP TRIGGER main.\"%.*w\"";
+  Attempt drop(call);
+  OneOffQuery(drop, format, part.name).run();
+  call.require(drop.failure().rc() != SQLITE_LOCKED, beside_reader);
+  call.adopt(drop);
 }
 
 }  // namespace
 
-bool check_no_index(Connection* connection, Parts parts, std::string_view table,
-                    Failure* failure) noexcept {
-  OwnRows rows(connection);
-  if (!rows.start(query_for(parts), table, failure)) {
-    return false;
-  }
-  while (rows.step(failure)) {
-    if (rows.text(1) == "index") {
-      return refuse_beside_reader(failure);
-    }
-  }
-  return !failure->failed();
-}
-
-bool drop_parts(Connection* connection, Parts parts, const char* table, Failure* failure) noexcept {
-  for (;;) {
-    char* found = nullptr;
-    bool is_index = false;
-    {
-      OwnRows rows(connection);
-      if (!rows.start(query_for(parts), table, failure)) {
-        return false;
-      }
-      if (!rows.step(failure)) {
-        return !failure->failed();
-      }
-      is_index = rows.text(1) == "index";
-      found = sqlite3_mprintf("%.*s", static_cast<int>(rows.text(0).size()), rows.text(0).data());
-    }
-    const bool dropped =
-        found != nullptr &&
-        run_own(connection, is_index ? "DROP INDEX main.\"%.*w\"" : "DROP TRIGGER main.\"%.*w\"",
-                found, failure);
-    if (found == nullptr) {
-      failure->out_of_memory();
-    }
-    sqlite3_free(found);
-    if (!dropped) {
-      return failure->rc() == SQLITE_LOCKED && refuse_beside_reader(failure);
-    }
+void check_no_index(Call& call, Parts parts, std::string_view table) {
+  for (OneOffQuery rows(call, query_for(parts), table); rows.next();) {
+    call.require(rows.text(1) != "index", beside_reader);
   }
 }
 
-// Backwards: of several triggers SQLite fires the youngest first, and a row that moves should be
-// refused by the key that it has, as on PostgreSQL. Nothing but the words depends on it.
-bool make_parts(Connection* connection, const ProtectionSql& sql, Failure* failure) noexcept {
+void drop_parts(Call& call, Parts parts, std::string_view table) {
+  Part dropped = {};
+  while (const std::optional<Part> part = find_part(call, parts, table)) {
+    if (*part == dropped) {
+      return call.pass_on(SQLITE_OK);  // An authorizer has had SQLite ignore the DROP.
+    }
+    drop_part(call, *part);
+    dropped = *part;
+  }
+}
+
+// It goes backwards, because SQLite fires the youngest trigger first. A row that moves should be
+// refused by the key that it has, as on PostgreSQL. Only the error's words depend on that.
+void make_parts(Call& call, const ProtectionSql& sql) {
   for (int i = protection_parts - 1; i >= 0; --i) {
-    const char* statement = sql.made(static_cast<ProtectionPart>(i));
-    if (statement != nullptr && !run_own(connection, "%.*s", statement, failure)) {
-      return false;
+    if (const char* statement = sql.made(static_cast<ProtectionPart>(i))) {
+      OneOffQuery(call, "%.*s", statement).run();
     }
   }
-  return true;
 }
 
 }  // namespace fence

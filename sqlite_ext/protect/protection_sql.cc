@@ -6,9 +6,6 @@
 #include "core/base/layer.h"
 #include "core/base/name.h"
 #include "core/hash/siphash.h"
-#include "sqlite_ext/base/arena.h"
-#include "sqlite_ext/engine/arguments.h"
-#include "sqlite_ext/engine/connection.h"
 
 namespace fence {
 
@@ -19,11 +16,14 @@ constexpr const char* part_names[] = {"insert", "number",   "replace", "update",
 
 }  // namespace
 
-const char* part_name(ProtectionPart part) noexcept {
-  return part_names[static_cast<size_t>(part)];
+const char* part_name(ProtectionPart part) { return part_names[static_cast<size_t>(part)]; }
+
+char* print_part_name(std::string_view table, ProtectionPart part) {
+  return sqlite3_mprintf("%s%.*s_%s", protection_prefix, static_cast<int>(table.size()),
+                         table.data(), part_name(part));
 }
 
-FileIdentity identity_of(const SealKey& seal_key) noexcept {
+FileIdentity identity_of(const SealKey& seal_key) {
   SipHash128 hash(seal_key.bytes);
   hash.add_text("file");
   const Seal seal = hash.finish();
@@ -34,52 +34,41 @@ FileIdentity identity_of(const SealKey& seal_key) noexcept {
   return file;
 }
 
-bool ProtectionSql::make(Connection* connection, const StoredProtection& protection,
-                         const TableShape& shape, const FileIdentity& file,
-                         KeyFunction key_function, Failure* failure) noexcept {
+void ProtectionSql::make(Call& call, const StoredProtection& protection, const TableShape& shape,
+                         const FileIdentity& file, KeyFunction key_function) {
   protection_ = &protection;
   shape_ = &shape;
   file_ = file.text;
   key_function_ = key_function;
-  if (!shape.exists()) {
-    fault_ = "it does not exist in database main";
-    return true;
+  fault_ = shape.exists() ? shape.kind_fault() : "it does not exist in database main";
+  if (fault_ == nullptr && call.ok()) {
+    take_columns(call);
+    take_owned_columns(call);
   }
-  fault_ = shape.kind_fault();
-  if (fault_ == nullptr &&
-      (!take_columns(connection, failure) || !take_owned_columns(connection, failure))) {
-    return false;
-  }
-  if (fault_ == nullptr) {
+  if (fault_ == nullptr && call.ok()) {
     judge_shape();
   }
-  for (int i = 0; fault_ == nullptr && i < protection_parts; ++i) {
+  for (int i = 0; i < protection_parts && fault_ == nullptr && call.ok(); ++i) {
     make_part(static_cast<ProtectionPart>(i));
   }
-  if (arena_.failed()) {
-    failure->out_of_memory();
-  }
-  return !arena_.failed();
+  call.require_memory(!arena_.failed());
+  fault_ = call.ok() ? fault_ : "";
 }
 
-const char* ProtectionSql::put_words(const char* format, std::string_view name) noexcept {
+const char* ProtectionSql::put_words(const char* format, std::string_view name) {
   const std::string_view shown = shortened_name(name);
   return arena_.adopt(sqlite3_mprintf(format, static_cast<int>(shown.size()), shown.data()));
 }
 
-bool ProtectionSql::take_columns(Connection* connection, Failure* failure) noexcept {
-  TextList names;
-  bool sound = false;
-  if (!read_stored_columns(connection, protection_->key_columns, lists::key_columns, &arena_,
-                           &names, &sound, failure)) {
-    return false;
-  }
-  sqlite3_str* json = sqlite3_str_new(connection->db);
-  for (int64_t i = 0; i < names.count && fault_ == nullptr; ++i) {
-    const int column = shape_->find_column(names.items[i]);
+void ProtectionSql::take_columns(Call& call) {
+  const ColumnNames names = read_stored_columns(call, protection_->key_columns, lists::key_columns)
+                                .value_or(ColumnNames());
+  sqlite3_str* json = sqlite3_str_new(call.db());
+  for (size_t i = 0; i < names.size() && fault_ == nullptr; ++i) {
+    const int column = shape_->find_column(names[i]);
     if (column < 0) {
-      lost_column_ = names.items[i];
-      fault_ = put_words("column %.*s does not exist", names.items[i]);
+      lost_column_ = names[i];
+      fault_ = put_words("column %.*s does not exist", names[i]);
     } else if (shape_->column(column).generated) {
       fault_ =
           put_words("its key column \"%.*s\" is a generated column", shape_->column(column).name);
@@ -92,36 +81,36 @@ bool ProtectionSql::take_columns(Connection* connection, Failure* failure) noexc
   }
   sqlite3_str_appendall(json, key_count_ == 0 ? "[]" : "]");
   key_columns_ = arena_.adopt(sqlite3_str_finish(json));
-  return true;
+  call.require_memory(!arena_.failed());
 }
 
-bool ProtectionSql::take_owned_columns(Connection* connection, Failure* failure) noexcept {
-  const Maybe<std::string_view>& json = protection_->settings.columns;
-  TextList names;
-  bool sound = true;
-  if (json.known && !read_stored_columns(connection, json.value, lists::columns, &arena_, &names,
-                                         &sound, failure)) {
-    return false;
+void ProtectionSql::take_owned_columns(Call& call) {
+  if (!call.ok()) {
+    return;
   }
-  owned_ = arena_.make<int>(most_key_columns + static_cast<size_t>(names.count));
+  ColumnNames names;
+  if (const Maybe<std::string_view> json = protection_->settings.columns; json.known) {
+    const std::optional<ColumnNames> listed = read_stored_columns(call, json.value, lists::columns);
+    names = listed.value_or(names);
+    missing_column_ = listed ? std::string_view() : json.value;
+  }
+  owned_ = arena_.make<int>(most_key_columns + names.size());
   if (owned_ == nullptr) {
-    failure->out_of_memory();
-    return false;
+    return call.require_memory(false);
   }
-  owned_count_ = static_cast<int>(std::copy_n(key_, key_count_, owned_) - owned_);
-  missing_column_ = sound ? std::string_view() : json.value;
-  for (int i = 0; i < names.count && missing_column_.empty(); ++i) {
-    const int column = shape_->find_column(names.items[i]);
+  std::ranges::copy(key(), owned_);
+  owned_count_ = key_count_;
+  for (size_t i = 0; i < names.size() && missing_column_.empty(); ++i) {
+    const int column = shape_->find_column(names[i]);
     if (column < 0 || shape_->column(column).generated) {
-      missing_column_ = names.items[i];
-    } else if (std::count(key_, key_ + key_count_, column) == 0 && layer(Layer::owned_columns)) {
+      missing_column_ = names[i];
+    } else if (std::ranges::count(key(), column) == 0 && layer(Layer::owned_columns)) {
       owned_[owned_count_++] = column;
     }
   }
-  return true;
 }
 
-void ProtectionSql::judge_shape() noexcept {
+void ProtectionSql::judge_shape() {
   if (shape_->has_rowid() && shape_->rowid_name() == nullptr) {
     fault_ = "its columns hide all three names of the rowid";
   }
@@ -132,8 +121,8 @@ void ProtectionSql::judge_shape() noexcept {
   }
 }
 
-// Can a row that REPLACE deletes be found by it beforehand?
-const char* ProtectionSql::judge_unique(const UniqueIndex& unique) noexcept {
+// Says why a row that REPLACE deletes cannot be found by this index beforehand, or returns null.
+const char* ProtectionSql::judge_unique(const UniqueIndex& unique) {
   if (unique.partial) {
     return put_words("its partial unique index \"%.*s\" lets REPLACE delete rows unchecked",
                      unique.name);
@@ -143,7 +132,7 @@ const char* ProtectionSql::judge_unique(const UniqueIndex& unique) noexcept {
       return put_words("its unique expression index \"%.*s\" lets REPLACE delete rows unchecked",
                        unique.name);
     }
-    // REPLACE puts it in the place of a NULL, after the triggers have seen the NULL.
+    // REPLACE puts the DEFAULT in the place of a NULL, after the triggers have seen the NULL.
     const TableColumn& column = shape_->column(one->column);
     if (column.not_null && column.fallback != nullptr && !column.fallback_constant) {
       return put_words("its unique column \"%.*s\" is NOT NULL with a non-constant DEFAULT",
@@ -154,43 +143,32 @@ const char* ProtectionSql::judge_unique(const UniqueIndex& unique) noexcept {
 }
 
 // Are rows that are equal there of one key? Then whoever may store the row may replace the other.
-bool ProtectionSql::holds_key(const UniqueIndex& unique) const noexcept {
-  for (int i = 0; i < key_count_; ++i) {
+bool ProtectionSql::holds_key(const UniqueIndex& unique) const {
+  return std::ranges::all_of(key(), [&](int column) {
     bool held = false;
     for (const UniqueColumn* one = unique.columns; one != nullptr; one = one->next) {
-      held |= one->column == key_[i] && sqlite3_stricmp(one->collation, "BINARY") == 0;
+      held |= one->column == column && sqlite3_stricmp(one->collation, "BINARY") == 0;
     }
-    if (!held) {
-      return false;
-    }
-  }
-  return true;
+    return held;
+  });
 }
 
-bool ProtectionSql::rowid_is_key() const noexcept {
-  return key_count_ == 0 || (key_count_ == 1 && key_[0] == shape_->rowid_column());
+bool ProtectionSql::numbers_key() const {
+  return std::ranges::count(key(), shape_->rowid_column()) > 0;
 }
 
-bool ProtectionSql::numbers_key() const noexcept {
-  for (int i = 0; i < key_count_; ++i) {
-    if (key_[i] == shape_->rowid_column()) {
-      return true;
-    }
-  }
-  return false;
-}
-
-bool ProtectionSql::looks_for_rowid() const noexcept {
-  return shape_->has_rowid() && (!rowid_is_key() || protection_->settings.is_shared()) &&
+bool ProtectionSql::looks_for_rowid() const {
+  const bool rowid_is_key = key_count_ == 0 || (key_count_ == 1 && numbers_key());
+  return shape_->has_rowid() && (!rowid_is_key || protection_->settings.is_shared()) &&
          layer(Layer::victim_check);
 }
 
 // In a shared table, a write without the key could replace another row of that key.
-bool ProtectionSql::looks_for(const UniqueIndex& unique) const noexcept {
+bool ProtectionSql::looks_for(const UniqueIndex& unique) const {
   return (!holds_key(unique) || protection_->settings.is_shared()) && layer(Layer::victim_check);
 }
 
-bool ProtectionSql::has_victims() const noexcept {
+bool ProtectionSql::has_victims() const {
   bool has = looks_for_rowid();
   for (const UniqueIndex* one = shape_->uniques(); one != nullptr; one = one->next) {
     has |= looks_for(*one);
@@ -198,11 +176,10 @@ bool ProtectionSql::has_victims() const noexcept {
   return has;
 }
 
-bool ProtectionSql::is_unique_and_unlisted(std::string_view column, bool locates) const noexcept {
+bool ProtectionSql::is_unique_and_unlisted(std::string_view column, bool locates) const {
   const int named = shape_->find_assigned(column);
   const auto fits = [&](int number) {
-    return (column.empty() || number == named) &&
-           std::count(owned_, owned_ + owned_count_, number) == 0;
+    return (column.empty() || number == named) && std::ranges::count(owned(), number) == 0;
   };
   bool found = shape_->has_rowid() && fits(shape_->rowid_column());
   for (const UniqueIndex* one = shape_->uniques(); one != nullptr; one = one->next) {
@@ -214,7 +191,7 @@ bool ProtectionSql::is_unique_and_unlisted(std::string_view column, bool locates
   return found && protection_->settings.columns.known;
 }
 
-bool ProtectionSql::is_unique_with_others(std::string_view column) const noexcept {
+bool ProtectionSql::is_unique_with_others(std::string_view column) const {
   const int named = shape_->find_assigned(column);
   for (const UniqueIndex* one = shape_->uniques(); one != nullptr; one = one->next) {
     const bool counts = looks_for(*one) && one->columns->next != nullptr;
@@ -227,7 +204,7 @@ bool ProtectionSql::is_unique_with_others(std::string_view column) const noexcep
   return false;
 }
 
-bool ProtectionSql::needs(ProtectionPart part) const noexcept {
+bool ProtectionSql::needs(ProtectionPart part) const {
   switch (part) {
     case ProtectionPart::replace:
     case ProtectionPart::displace:

@@ -4,8 +4,6 @@
 #define FENCE_SQLITE_EXT_PROTECTION_SQL_H
 
 #include "core/base/text_sink.h"
-#include "sqlite_ext/base/arena.h"
-#include "sqlite_ext/engine/failure.h"
 #include "sqlite_ext/protect/table_shape.h"
 #include "sqlite_ext/state/protection_store.h"
 
@@ -32,15 +30,18 @@ constexpr int protection_parts = static_cast<int>(ProtectionPart::count_);
 
 constexpr const char* protection_prefix = "fence_p_";
 
-// "insert", as the names of the triggers end.
-const char* part_name(ProtectionPart part) noexcept;
+// Returns how the name of that part ends, such as "insert".
+const char* part_name(ProtectionPart part);
 
-// Which file a trigger belongs to: an attached one has triggers of its own, and what was asserted
-// in main counts nothing there.
+// Returns its whole name on that table, for sqlite3_free, or null if memory has run out.
+char* print_part_name(std::string_view table, ProtectionPart part);
+
+// Says which file a trigger belongs to. An attached file has triggers of its own, and what was
+// asserted in main does not count there.
 struct FileIdentity {
   char text[17] = {0};
 };
-FileIdentity identity_of(const SealKey& seal_key) noexcept;
+FileIdentity identity_of(const SealKey& seal_key);
 
 // The function that makes a key of several columns in a trigger.
 enum class KeyFunction : unsigned char {
@@ -50,82 +51,80 @@ enum class KeyFunction : unsigned char {
 
 class ProtectionSql {
  public:
-  // Makes the statements for a table that shape describes. False: failed. Where the table cannot
-  // be protected, fault() says why.
-  bool make(Connection* connection, const StoredProtection& protection, const TableShape& shape,
-            const FileIdentity& file, KeyFunction key_function, Failure* failure) noexcept;
+  // Makes the statements for a table of that shape. The arguments must outlive this object.
+  void make(Call& call, const StoredProtection& protection, const TableShape& shape,
+            const FileIdentity& file, KeyFunction key_function);
 
-  // The rest of a sentence, or nullptr.
-  const char* fault() const noexcept { return fault_; }
-  // A key column that the table does not have, which may be the fault; else empty.
-  std::string_view lost_column() const noexcept { return lost_column_; }
+  // Says why the table cannot be protected, as the rest of a sentence, or returns null. It is ""
+  // after a failure. With a fault, there are no statements and no names.
+  const char* fault() const { return fault_; }
+  // Returns a key column that the table does not have, which may be the fault, or an empty name.
+  std::string_view lost_column() const { return lost_column_; }
 
-  // One of the owner's columns that the table does not have, or that is now generated; else empty.
-  std::string_view missing_column() const noexcept { return missing_column_; }
+  // Returns one of the owner's columns that is gone or is now generated, or an empty name.
+  std::string_view missing_column() const { return missing_column_; }
 
-  // The unique index that is the fault, or nullptr.
-  const UniqueIndex* blind_unique() const noexcept { return blind_unique_; }
+  // Returns the unique index that is the fault, or null.
+  const UniqueIndex* blind_unique() const { return blind_unique_; }
 
-  // As the schema stores it, and as it is made; nullptr: the table needs none.
-  const char* stored(ProtectionPart part) const noexcept { return stored_[index(part)]; }
-  const char* made(ProtectionPart part) const noexcept { return made_[index(part)]; }
-  // Its name, whether the table needs it or not.
-  const char* name(ProtectionPart part) const noexcept { return name_[index(part)]; }
-  // The columns as the schema spells them, as a JSON array.
-  const char* key_columns() const noexcept { return key_columns_; }
+  // These return a part as the schema stores it and as it is made, or null if it is not needed.
+  const char* stored(ProtectionPart part) const { return stored_[index(part)]; }
+  const char* made(ProtectionPart part) const { return made_[index(part)]; }
+  // Returns its name, whether the table needs it or not.
+  const char* name(ProtectionPart part) const { return name_[index(part)]; }
+  // Returns the columns as the schema spells them, as a JSON array.
+  const char* key_columns() const { return key_columns_; }
 
-  // For side_effects.h. An empty name asks whether any column is so.
-  const char* table_name() const noexcept { return shape_->name(); }
-  bool has_open_inserts() const noexcept {
-    return protection_->settings.inserts == Inserts::anyone;
-  }
-  // locates: only the rowid counts, or without one the primary key.
-  bool is_unique_and_unlisted(std::string_view column, bool locates = false) const noexcept;
-  bool is_unique_with_others(std::string_view column) const noexcept;
+  // These are for side_effects.h. An empty name asks whether any column is so.
+  const char* table_name() const { return shape_->name(); }
+  bool has_open_inserts() const { return protection_->settings.inserts == Inserts::anyone; }
+  // With `locates`, only the rowid counts, or without one the primary key.
+  bool is_unique_and_unlisted(std::string_view column, bool locates = false) const;
+  bool is_unique_with_others(std::string_view column) const;
 
  private:
-  static constexpr size_t index(ProtectionPart part) noexcept { return static_cast<size_t>(part); }
+  static constexpr size_t index(ProtectionPart part) { return static_cast<size_t>(part); }
 
-  bool take_columns(Connection* connection, Failure* failure) noexcept;
-  bool take_owned_columns(Connection* connection, Failure* failure) noexcept;
-  // One of the words of fault(), with a name in it.
-  const char* put_words(const char* format, std::string_view name) noexcept;
-  void judge_shape() noexcept;
-  const char* judge_unique(const UniqueIndex& unique) noexcept;
-  bool holds_key(const UniqueIndex& unique) const noexcept;
-  bool rowid_is_key() const noexcept;
+  void take_columns(Call& call);
+  void take_owned_columns(Call& call);
+  // Returns words for fault(), with a name in them.
+  const char* put_words(const char* format, std::string_view name);
+  void judge_shape();
+  const char* judge_unique(const UniqueIndex& unique);
+  bool holds_key(const UniqueIndex& unique) const;
   // Is the key, or a part of it, the number that SQLite gives to a row?
-  bool numbers_key() const noexcept;
-  bool looks_for_rowid() const noexcept;
-  bool looks_for(const UniqueIndex& unique) const noexcept;
-  bool has_victims() const noexcept;
-  bool needs(ProtectionPart part) const noexcept;
+  bool numbers_key() const;
+  bool looks_for_rowid() const;
+  bool looks_for(const UniqueIndex& unique) const;
+  bool has_victims() const;
+  bool needs(ProtectionPart part) const;
+  std::span<const int> key() const { return {key_, key_count_}; }
+  std::span<const int> owned() const { return {owned_, owned_count_}; }
 
-  // In trigger_text.cc.
-  void put_key(sqlite3_str* sql, const char* row) const noexcept;
-  // row: NEW, OLD or v. rowid: its name, where the row's number is to be looked at, too.
+  // These are in trigger_text.cc.
+  void put_key(sqlite3_str* sql, const char* row) const;
+  // `row` is NEW, OLD or v. With a name of the rowid, the row's number is checked too.
   void put_check(sqlite3_str* sql, const char* row, const char* rowid,
-                 bool is_open_insert = false) const noexcept;
-  void put_victims(sqlite3_str* sql, bool of_update) const noexcept;
-  void put_unique(sqlite3_str* sql, const UniqueIndex& unique) const noexcept;
-  void put_other_row(sqlite3_str* sql) const noexcept;
-  void put_column(sqlite3_str* sql, int column, const char** comma) const noexcept;
-  void put_rowid_names(sqlite3_str* sql, const char** comma) const noexcept;
-  void put_columns(sqlite3_str* sql, int count) const noexcept;
-  void put_changed(sqlite3_str* sql, int count) const noexcept;
-  void put_unique_columns(sqlite3_str* sql) const noexcept;
-  void put_event(sqlite3_str* sql, ProtectionPart part) const noexcept;
-  void put_condition(sqlite3_str* sql, ProtectionPart part) const noexcept;
-  void put_trigger(sqlite3_str* sql, ProtectionPart part) const noexcept;
-  void make_part(ProtectionPart part) noexcept;
+                 bool is_open_insert = false) const;
+  void put_victims(sqlite3_str* sql, bool of_update) const;
+  void put_unique(sqlite3_str* sql, const UniqueIndex& unique) const;
+  void put_other_row(sqlite3_str* sql) const;
+  void put_column(sqlite3_str* sql, int column, const char** comma) const;
+  void put_rowid_names(sqlite3_str* sql, const char** comma) const;
+  void put_changed(sqlite3_str* sql, std::span<const int> columns) const;
+  void put_unique_columns(sqlite3_str* sql) const;
+  void put_event(sqlite3_str* sql, ProtectionPart part) const;
+  void put_condition(sqlite3_str* sql, ProtectionPart part) const;
+  void put_trigger(sqlite3_str* sql, ProtectionPart part) const;
+  void make_part(ProtectionPart part);
 
   const StoredProtection* protection_ = nullptr;
   const TableShape* shape_ = nullptr;
   const char* file_ = nullptr;
-  int key_[most_key_columns];  // numbers of columns
-  int key_count_ = 0;
-  int* owned_ = nullptr;  // the columns of the key, and then the other ones of the owner
-  int owned_count_ = 0;
+  int key_[most_key_columns];  // These are numbers of columns.
+  size_t key_count_ = 0;
+  int* owned_ = nullptr;  // It has the columns of the key, and then the owner's other ones.
+  size_t owned_count_ = 0;
   KeyFunction key_function_ = KeyFunction::raising;
   Arena arena_;
   const char* fault_ = nullptr;

@@ -7,12 +7,12 @@
 #include "core/base/number.h"
 #include "core/hash/ring_hash.h"
 #include "core/protect/protection.h"
-#include "sqlite_ext/base/arena.h"
-#include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/protect/protected_tables.h"
+#include "sqlite_ext/engine/functions.h"
+#include "sqlite_ext/protect/refuse.h"
 #include "sqlite_ext/protect/unasserted.h"
 #include "sqlite_ext/shard/shard_store.h"
 #include "sqlite_ext/state/log_store.h"
+#include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
 
@@ -23,16 +23,10 @@ const Reason row_unnumbered = {Code::configuration,
                                "uses -1 for a rowid that is not assigned yet",
                                "use another rowid"};
 
-std::string_view text_of(sqlite3_value* value) noexcept {
-  const auto* text = reinterpret_cast<const char*>(sqlite3_value_text(value));
-  return text == nullptr ? std::string_view()
-                         : std::string_view(text, static_cast<size_t>(sqlite3_value_bytes(value)));
-}
-
-// The key of a row, of the value of its one key column or of what fence_key has made.
+// The key of a row comes from the value of its one key column, or from what fence_key has made.
 class RowKey {
  public:
-  explicit RowKey(sqlite3_value* value) noexcept {
+  explicit RowKey(sqlite3_value* value) {
     switch (sqlite3_value_type(value)) {
       case SQLITE_INTEGER:
         put_integer(sqlite3_value_int64(value));
@@ -52,14 +46,14 @@ class RowKey {
     }
   }
 
-  // Why nobody could own it, or nullptr.
-  const char* fault() const noexcept { return fault_; }
+  // Says why nobody could own it, or returns null.
+  const char* fault() const { return fault_; }
   // The same for a key of several columns, if fence_row_key_v1 has said why.
-  const Refusal* refusal() const noexcept { return refusal_; }
-  std::string_view text() const noexcept { return text_; }
+  const Refusal* refusal() const { return refusal_; }
+  std::string_view text() const { return text_; }
 
-  // Is it asserted? What is, can be owned; so what its text is made of is asked of others only.
-  bool is_asserted(const AssertedKeys& keys, std::string_view ns) noexcept {
+  // An asserted key is a valid one, so only the text of another key is checked.
+  bool is_asserted(const AssertedKeys& keys, std::string_view ns) {
     if (fault_ != nullptr || keys.find(ns, text_) != nullptr) {
       return fault_ == nullptr;
     }
@@ -69,12 +63,12 @@ class RowKey {
   }
 
  private:
-  void put_integer(int64_t number) noexcept {
+  void put_integer(int64_t number) {
     TextSink sink(number_, sizeof number_);
     sink.put_number(number);
     text_ = {number_, sink.size()};
   }
-  void put_real(double real) noexcept {
+  void put_real(double real) {
     const ParsedNumber number = integer_from_double(real);
     if (number.ok) {
       put_integer(number.value);
@@ -89,157 +83,91 @@ class RowKey {
   const Refusal* refusal_ = nullptr;
 };
 
-enum Argument : int {
-  arg_table,
-  arg_namespace,
-  arg_key,
-  arg_file,
-  arg_rowid,
-  arg_insert,
-  argument_count
-};
+enum Argument { arg_table, arg_namespace, arg_key, arg_file, arg_rowid, arg_insert, arg_count };
 
-bool check_numbered(int count, sqlite3_value** values, Failure* failure) noexcept {
-  if (count > arg_rowid && sqlite3_value_type(values[arg_rowid]) == SQLITE_INTEGER &&
-      sqlite3_value_int64(values[arg_rowid]) == -1) {
-    failure->refuse(row_unnumbered);
+void check_invalid_key(Call& call, CheckedRow& row, const RowKey& key) {
+  TableRule rule = call.connection()->protected_tables.find_rule(call, row.table);
+  if (admit_unasserted(call, row, rule)) {
+    return;
   }
-  return !failure->failed();
+  Refusal refusal = refusal_of(reasons::bad_row_key, key.fault());
+  refusal.ns = row.ns;
+  call.refuse(key.refusal() == nullptr ? refusal : *key.refusal());
 }
 
-bool check_invalid_key(Connection* connection, CheckedRow* row, const RowKey& key,
-                       Failure* failure) noexcept {
-  TableRule rule;
-  if (!connection->protected_tables.find_rule(connection, row->table, &rule, failure)) {
-    return false;
-  }
-  if (admit_unasserted(connection, row, &rule, failure) || failure->failed()) {
-    return !failure->failed();
-  }
-  Refusal refusal;
-  refusal.reason = &reasons::bad_row_key;
-  refusal.fault = key.fault();
-  refusal.ns = row->ns;
-  failure->refuse(key.refusal() == nullptr ? refusal : *key.refusal());
-  return false;
-}
-
-bool refuse_unasserted(CheckedRow* row, const TableRule& rule, int shard,
-                       Failure* failure) noexcept {
-  TextSink(row->shown, sizeof row->shown).put(shortened_name(row->table));
-  Refusal refusal;
-  refusal.reason = &reasons::not_asserted;
-  refusal.fault = row->shown;
-  refusal.ns = row->ns;
-  refusal.key = row->key;
+void refuse_unasserted(Call& call, CheckedRow& row, const TableRule& rule, int shard) {
+  Refusal refusal = row.refusal(reasons::not_asserted);
   if (rule.authority == Authority::delegation) {
     refusal.reason = &reasons::delegation_not_asserted;
+  } else if (rule.authority == Authority::shard && rule.shards == 0) {
+    refusal.reason = &reasons::no_space_of_table;
   } else if (rule.authority == Authority::shard) {
-    refusal.reason = rule.shards > 0 ? &reasons::shard_not_asserted : &reasons::no_space_of_table;
-    if (rule.shards > 0) {
-      refusal.space = rule.space;
-      refusal.shard = shard;
-    }
+    refusal.reason = &reasons::shard_not_asserted;
+    refusal.space = rule.space;
+    refusal.shard = shard;
   }
-  failure->refuse(refusal);
-  return false;
+  call.refuse(refusal);
 }
 
-// The owner of a shard need not claim its keys, so an older claim of one stands unopposed. Where
-// either opens a row, the claim counts while its owner has the shard, too.
-bool check_has_shard(Connection* connection, const CheckedRow& row, Failure* failure) noexcept {
-  const LimitScope limits(connection->db);
-  OwnerCall call;
-  call.name = {row.ns, row.key};
-  LogState log;
-  if (read_log(connection, call, nullptr, &log, failure) &&
-      judge_owner_of_key(connection, log.seal_key, log.space.name(), row.key,
-                         {log.record.epoch, log.record.writer}, failure)) {
-    return true;
-  }
-  failure->name_key(row.ns, row.key);
-  return false;
+// The owner of a shard need not claim its keys, so an older claim of one stands unopposed. If
+// either opens a row, the claim therefore only counts while its owner has the shard too.
+void check_has_shard(Call& call, const CheckedRow& row) {
+  const LimitScope limits(call.db());
+  OwnerCall caller;
+  caller.name = {row.ns, row.key};
+  const LogState log = read_log(call, caller, nullptr);
+  check_owner_of_key(call, log.seal_key, log.space.name(), row.key,
+                     {log.record.epoch, log.record.writer});
+  call.rename_refusal(caller.name);
 }
 
-bool opens_by_epoch(Authority authority) noexcept {
-  return authority == Authority::epoch || authority == Authority::any;
-}
-
-// Has the transaction asserted what opens the row: its key, its shard, a delegation, or one of
-// them?
-bool check_asserted(Connection* connection, CheckedRow* row, Failure* failure) noexcept {
-  TableRule rule;
-  if (!connection->protected_tables.find_rule(connection, row->table, &rule, failure)) {
-    return false;
-  }
+// Refuses unless the transaction has asserted what opens the row (its key, its shard, a delegation,
+// or any of them), or the row may pass without that.
+void check_asserted(Call& call, CheckedRow& row) {
+  const Transaction& transaction = call.transaction();
+  TableRule rule = call.connection()->protected_tables.find_rule(call, row.table);
   const bool by_lock = rule.authority == Authority::delegation || rule.authority == Authority::any;
-  if (by_lock && connection->transaction.locks.find(row->ns, row->key) != nullptr) {
-    return true;
-  }
-  const int shard = rule.shards > 0 ? shard_of(row->key, rule.shards) : 0;
-  const AssertedKeys& shards = connection->transaction.shards;
-  if (rule.shards > 0 && shards.find(rule.space, ShardText(shard).view()) != nullptr) {
-    return true;
-  }
-  if (row->key_asserted && opens_by_epoch(rule.authority)) {
-    return rule.shards == 0 || check_has_shard(connection, *row, failure);
-  }
-  return admit_unasserted(connection, row, &rule, failure) ||
-         (!failure->failed() && refuse_unasserted(row, rule, shard, failure));
-}
-
-// A key that is asserted opens the row of most tables, and what is asked of these is not more.
-bool check_authority(Connection* connection, CheckedRow* row, Failure* failure) noexcept {
-  const bool checked = layer(Layer::row_check);
-  Authority authority = Authority::epoch;
-  if (!row->key_asserted && checked && !check_asserted(connection, row, failure)) {
-    return false;
-  }
-  return connection->protected_tables.check_table(connection, row->table, row->file, &authority,
-                                                  failure) &&
-         (authority == Authority::epoch || !row->key_asserted || !checked ||
-          check_asserted(connection, row, failure));
-}
-
-// A transaction can change the schema after its first write. REPLACE would delete rows unchecked
-// through a unique index that it has added since.
-void follow_schema(Connection* connection) noexcept {
-  Transaction& transaction = connection->transaction;
-  if (transaction.statement_compared || !transaction.enlisted()) {
+  if (!call.ok() || (by_lock && transaction.locks.find(row.ns, row.key) != nullptr)) {
     return;
   }
-  Failure unread;  // check_table tries again, and reports it
-  transaction.tables_compared =
-      transaction.tables_compared && connection->protected_tables.refresh(connection, &unread);
-  transaction.statement_compared = true;
-}
-
-// Most rows are of the same table as the one before and have their key asserted. False says
-// nothing.
-bool is_plainly_open(const Connection& connection, sqlite3_value** values) noexcept {
-  const Transaction& transaction = connection.transaction;
-  if (transaction.keys.size() == 0) {
-    return false;  // or each row of a backfill would have its key made twice
-  }
-  const auto* table = reinterpret_cast<const char*>(sqlite3_value_text(values[arg_table]));
-  const auto* file = reinterpret_cast<const char*>(sqlite3_value_text(values[arg_file]));
-  return transaction.tables_compared && !transaction.doomed && table != nullptr &&
-         file != nullptr && connection.protected_tables.is_last_and_plain(table, file) &&
-         AttachedCopies::none_attached(connection.db) &&
-         RowKey(values[arg_key]).is_asserted(transaction.keys, text_of(values[arg_namespace]));
-}
-
-void check_row(sqlite3_context* context, int count, sqlite3_value** values) noexcept {
-  auto* connection = static_cast<Connection*>(sqlite3_user_data(context));
-  if (connection->probe.active) {
-    ++connection->probe.functions;
+  const int shard = rule.shards > 0 ? shard_of(row.key, rule.shards) : 0;
+  if (rule.shards > 0 && transaction.shards.find(rule.space, ShardText(shard).view()) != nullptr) {
     return;
   }
-  follow_schema(connection);
-  if (count == arg_rowid && is_plainly_open(*connection, values)) {
-    sqlite3_result_int(context, 1);
-    return;
+  const bool by_epoch = rule.authority == Authority::epoch || rule.authority == Authority::any;
+  if (row.key_asserted && by_epoch) {
+    if (rule.shards > 0) {
+      check_has_shard(call, row);
+    }
+  } else if (!admit_unasserted(call, row, rule)) {
+    refuse_unasserted(call, row, rule, shard);
   }
+}
+
+// An asserted key opens the rows of most tables, so their rule need not be looked up.
+void check_authority(Call& call, CheckedRow& row) {
+  if (!row.key_asserted && layer(Layer::row_check)) {
+    check_asserted(call, row);
+  }
+  ProtectedTables& tables = call.connection()->protected_tables;
+  const Authority authority = tables.check_table(call, row.table, row.file);
+  if (row.key_asserted && authority != Authority::epoch && layer(Layer::row_check)) {
+    check_asserted(call, row);
+  }
+}
+
+void answer(Call& call, sqlite3_context* context, int result) {
+  if (call.ok()) {
+    sqlite3_result_int(context, result);
+  } else {
+    doom_if_refused(call);
+    call.failure().raise(context);
+  }
+}
+
+// This and follow_schema are not inlined, which keeps their Call out of the frame of check_row.
+[[gnu::noinline]] void check_row_fully(Connection* connection, sqlite3_context* context, int count,
+                                       sqlite3_value** values) {
   CheckedRow row;
   row.table = text_of(values[arg_table]);
   row.ns = text_of(values[arg_namespace]);
@@ -249,46 +177,90 @@ void check_row(sqlite3_context* context, int count, sqlite3_value** values) noex
   row.key = key.text();
   row.has_valid_key = key.fault() == nullptr;
   row.is_insert = count > arg_insert;
-  Failure failure;
-  if (check_not_doomed(connection, &failure) &&
-      (row.has_valid_key || check_invalid_key(connection, &row, key, &failure)) &&
-      check_numbered(count, values, &failure) &&
-      (!row.has_valid_key || check_authority(connection, &row, &failure))) {
-    sqlite3_result_int(context, 1);
-    return;
+
+  Call call(connection);
+  check_not_doomed(call);
+  if (!row.has_valid_key) {
+    check_invalid_key(call, row, key);
   }
-  if (failure.code() == Code::not_asserted) {
-    connection->evidence.keep(failure.refusal());
+  if (count > arg_rowid && sqlite3_value_type(values[arg_rowid]) == SQLITE_INTEGER) {
+    call.require(sqlite3_value_int64(values[arg_rowid]) != -1, row_unnumbered);
   }
-  fail_assertion(context, connection, failure);
+  if (row.has_valid_key) {
+    check_authority(call, row);
+  }
+  if (call.failure().code() == Code::not_asserted) {
+    connection->evidence.keep(call.failure().refusal());
+  }
+  answer(call, context, 1);
 }
 
-// fence_columns_v1(table, file): can the check of this UPDATE be left to the trigger for columns?
-void check_columns(sqlite3_context* context, int, sqlite3_value** values) noexcept {
-  auto* connection = static_cast<Connection*>(sqlite3_user_data(context));
+// A transaction can change the schema after its first write. REPLACE would delete rows unchecked
+// through a unique index that it has added since.
+[[gnu::noinline]] void follow_schema(Connection* connection) {
+  Transaction& transaction = connection->transaction;
+  if (transaction.tables_compared) {
+    Call unreported(connection);  // check_table tries again, and reports a failure.
+    connection->protected_tables.refresh(unreported);
+    transaction.tables_compared = unreported.ok();
+  }
+  transaction.statement_compared = true;
+}
+
+// Most rows are of the same table as the one before, and have their key asserted. Any other row
+// may still be open.
+bool is_plainly_open(const Connection& connection, sqlite3_value** values) {
+  const Transaction& transaction = connection.transaction;
+  if (transaction.keys.size() == 0) {
+    return false;  // Otherwise each row of a backfill would have its key made twice.
+  }
+  const auto* table = reinterpret_cast<const char*>(sqlite3_value_text(values[arg_table]));
+  const auto* file = reinterpret_cast<const char*>(sqlite3_value_text(values[arg_file]));
+  return transaction.tables_compared && !transaction.doomed && table != nullptr &&
+         file != nullptr && connection.protected_tables.is_last_and_plain(table, file) &&
+         none_attached(connection.db) &&
+         RowKey(values[arg_key]).is_asserted(transaction.keys, text_of(values[arg_namespace]));
+}
+
+void check_row(sqlite3_context* context, int count, sqlite3_value** values) {
+  Connection* connection = connection_of(context);
   if (connection->probe.active) {
     ++connection->probe.functions;
     return;
   }
-  const std::string_view table = text_of(values[0]);
-  TableRule rule;
-  Failure failure;
-  if (!writes_main(*connection) ||
-      (check_not_doomed(connection, &failure) &&
-       check_shared_table(connection, table, text_of(values[1]), &rule, &failure))) {
-    sqlite3_result_int(context, rule.compares_columns ? 1 : 0);
+  if (!connection->transaction.statement_compared && connection->transaction.enlisted()) {
+    follow_schema(connection);
+  }
+  if (count == arg_rowid && is_plainly_open(*connection, values)) {
+    sqlite3_result_int(context, 1);
   } else {
-    fail_assertion(context, connection, failure);
+    check_row_fully(connection, context, count, values);
   }
 }
 
+// fence_columns_v1(table, file): can the check of this UPDATE be left to the trigger for columns?
+void check_columns(sqlite3_context* context, int, sqlite3_value** values) {
+  Connection* connection = connection_of(context);
+  if (connection->probe.active) {
+    ++connection->probe.functions;
+    return;
+  }
+  if (!writes_main(connection->db)) {
+    return sqlite3_result_int(context, 0);
+  }
+  Call call(connection);
+  check_not_doomed(call);
+  const TableRule rule = check_shared_table(call, text_of(values[0]), text_of(values[1]));
+  answer(call, context, rule.compares_columns ? 1 : 0);
+}
+
 // sqlite3_value_blob comes first, so that a text is not converted to another encoding.
-std::string_view bytes_of(sqlite3_value* value) noexcept {
+std::string_view bytes_of(sqlite3_value* value) {
   const auto* bytes = static_cast<const char*>(sqlite3_value_blob(value));
   return {bytes, bytes == nullptr ? 0 : static_cast<size_t>(sqlite3_value_bytes(value))};
 }
 
-bool is_same(sqlite3_value* left, sqlite3_value* right) noexcept {
+bool is_same(sqlite3_value* left, sqlite3_value* right) {
   const int type = sqlite3_value_type(left);
   if (type != sqlite3_value_type(right)) {
     return false;
@@ -306,8 +278,8 @@ bool is_same(sqlite3_value* left, sqlite3_value* right) noexcept {
 
 // fence_same_v1(old, new): do they have the same type and bytes? IS would apply a collation, and
 // take 1 for 1.0.
-void compare_values(sqlite3_context* context, int, sqlite3_value** values) noexcept {
-  auto* connection = static_cast<Connection*>(sqlite3_user_data(context));
+void compare_values(sqlite3_context* context, int, sqlite3_value** values) {
+  Connection* connection = connection_of(context);
   connection->probe.functions += connection->probe.active ? 1 : 0;
   sqlite3_result_int(context, is_same(values[0], values[1]) ? 1 : 0);
 }
@@ -317,14 +289,14 @@ constexpr struct {
   int arity;
   void (*function)(sqlite3_context*, int, sqlite3_value**);
 } trigger_functions[] = {
-    {row_check_name, arg_rowid, check_row},      {row_check_name, arg_insert, check_row},
-    {row_check_name, argument_count, check_row}, {"fence_columns_v1", 2, check_columns},
-    {"fence_same_v1", 2, compare_values},        {"fence_row_key_v1", -1, fence_row_key},
+    {row_check_name, arg_rowid, check_row}, {row_check_name, arg_insert, check_row},
+    {row_check_name, arg_count, check_row}, {"fence_columns_v1", 2, check_columns},
+    {"fence_same_v1", 2, compare_values},   {"fence_row_key_v1", -1, fence_row_key},
 };
 
 }  // namespace
 
-bool row_check_reached(Connection* connection) noexcept {
+bool row_check_reached(Connection* connection) {
   return functions_reached(
       connection,
       "SELECT fence_check_v1(0, 0, 0, 0), fence_check_v1(0, 0, 0, 0, 0),"
@@ -332,7 +304,7 @@ bool row_check_reached(Connection* connection) noexcept {
       5);
 }
 
-int register_row_check(Connection* connection) noexcept {
+int register_row_check(Connection* connection) {
   // They can only refuse or report a write, so they are safe to run under trusted_schema = OFF.
   const int flags = SQLITE_UTF8 | (layer(Layer::innocuous) ? SQLITE_INNOCUOUS : 0);
   for (const auto& one : trigger_functions) {

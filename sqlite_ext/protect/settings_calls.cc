@@ -1,198 +1,126 @@
-// fence_protect_columns, fence_protect_mode and fence_override: which writes to a protected table
-// need no assertion.
+// fence_protect_columns, fence_protect_mode and fence_override say which writes to a protected
+// table need no assertion.
 #include "core/base/escape.h"
-#include "sqlite_ext/engine/functions.h"
+#include "core/base/layer.h"
 #include "sqlite_ext/protect/protect_calls.h"
+#include "sqlite_ext/protect/refuse.h"
 #include "sqlite_ext/protect/registry_view.h"
 #include "sqlite_ext/protect/spelled_name.h"
+#include "sqlite_ext/txn/function.h"
 
 namespace fence {
 
 namespace {
 
 template <typename Choice>
-bool read_choice(sqlite3_value* value, bool (*parse)(std::string_view, Choice*) noexcept,
-                 const Reason& reason, Choice* choice, Failure* failure) noexcept {
-  std::string_view name;
-  if (sqlite3_value_type(value) != SQLITE_TEXT ||
-      (read_bytes(value, reason, &name, failure) && !parse(name, choice))) {
-    failure->refuse(reason);
-  }
-  return !failure->failed();
+Choice read_choice(SqlCall& call, int argument, bool (*parse)(std::string_view, Choice*) noexcept,
+                   const Reason& fault) {
+  call.require(call.type(argument) == SQLITE_TEXT, fault);
+  Choice choice{};
+  call.require(parse(call.payload(argument, fault), &choice), fault);
+  return choice;
 }
 
 // Storing a modified row again would give it a valid checksum.
-bool find_to_change(Connection* connection, std::string_view relation, Arena* arena,
-                    NamedProtection* found, Failure* failure) noexcept {
-  if (!find_named_protection(connection, relation, arena, found, failure)) {
-    return false;
-  }
-  if (!found->row->sound()) {
-    failure->refuse(reasons::protection_modified);
-  }
-  return found->row->sound();
+NamedProtection find_to_change(Call& call, std::string_view relation) {
+  const NamedProtection found = find_named_protection(call, relation);
+  call.require(call.ok() && found.row->sound(), reasons::protection_modified);
+  return found;
 }
 
-bool check_can_own(const TableShape& shape, const TextList& columns, Arena* arena,
-                   Failure* failure) noexcept {
-  for (int i = 0; i < columns.count; ++i) {
-    const int column = shape.find_column(columns.items[i]);
-    if (column >= 0 && !shape.column(column).generated) {
-      continue;
+void check_can_own(Call& call, const TableShape& shape, ColumnNames columns) {
+  for (const std::string_view listed : columns) {
+    const int column = shape.find_column(listed);
+    if (column < 0 || shape.column(column).generated) {
+      const std::string_view name = shortened_name(listed);
+      const char* words = call.keep(
+          sqlite3_mprintf("column \"%.*s\" %s", static_cast<int>(name.size()), name.data(),
+                          column < 0 ? "does not exist" : "is a generated column"));
+      return call.refuse(refusal_of(reasons::bad_owned_column, words));
     }
-    const std::string_view name = shortened_name(columns.items[i]);
-    Refusal refusal;
-    refusal.reason = &reasons::bad_owned_column;
-    refusal.fault = arena->adopt(
-        sqlite3_mprintf("column \"%.*s\" %s", static_cast<int>(name.size()), name.data(),
-                        column < 0 ? "does not exist" : "is a generated column"));
-    if (refusal.fault == nullptr) {
-      failure->out_of_memory();
-    } else {
-      failure->refuse(refusal);
-    }
-    return false;
   }
-  return true;
 }
 
-struct ColumnsCall {
-  std::string_view relation;
-  bool has_columns = false;
-  TextList columns;
-  Inserts inserts = Inserts::owner;
-  bool has_reader = false;
-  Arena arena;
-};
-
-bool read_columns_call(Connection* connection, int count, sqlite3_value** values, ColumnsCall* call,
-                       Failure* failure) noexcept {
-  call->has_columns = sqlite3_value_type(values[1]) != SQLITE_NULL;
-  std::string_view json;
-  return read_relation(values[0], &call->relation, failure) &&
-         (!call->has_columns || (read_json(values[1], &json, failure) &&
-                                 read_column_list(connection, json, lists::columns, &call->arena,
-                                                  &call->columns, failure))) &&
-         (count < 3 ||
-          read_choice(values[2], parse_inserts, reasons::bad_inserts, &call->inserts, failure));
-}
-
-bool set_columns_locked(Connection* connection, ColumnsCall* call, WriteProgress* progress,
-                        Failure* failure) noexcept {
-  NamedProtection found;
-  TableShape shape;
-  if (!find_to_change(connection, call->relation, &call->arena, &found, failure) ||
-      !shape.read(connection, found.row->stored.relation, nullptr, failure)) {
-    return false;
+void set_columns(Call& call, std::string_view relation, std::optional<ColumnNames> columns,
+                 Inserts inserts, bool has_reader) {
+  const NamedProtection found = find_to_change(call, relation);
+  if (!call.ok()) {
+    return;
   }
   StoredProtection wanted = found.row->stored;
-  wanted.settings.inserts = call->inserts;
+  wanted.settings.inserts = inserts;
   wanted.settings.columns = {};
+  TableShape shape;
+  shape.read(call, wanted.relation);
   // protect_again says so if the table is gone.
-  if (call->has_columns && shape.exists()) {
-    std::string_view json;
-    if (!respell_columns(shape, lists::columns, &call->columns, &json, &call->arena, failure) ||
-        !check_can_own(shape, call->columns, &call->arena, failure)) {
-      return false;
-    }
-    wanted.settings.columns = json;
+  if (columns && shape.exists()) {
+    wanted.settings.columns = respell_columns(call, shape, lists::columns, *columns);
+    check_can_own(call, shape, *columns);
   }
-  return protect_again(connection, wanted, call->has_reader, &call->arena, progress, failure);
+  protect_again(call, wanted, has_reader);
 }
 
 // The triggers stay. Writing the view changes the schema version, by which other connections
 // notice the new mode.
-bool set_mode_locked(Connection* connection, std::string_view relation, ProtectMode mode,
-                     Arena* arena, WriteProgress* progress, Failure* failure) noexcept {
-  NamedProtection found;
-  if (!find_to_change(connection, relation, arena, &found, failure)) {
-    return false;
+void set_mode(Call& call, std::string_view relation, ProtectMode mode) {
+  const NamedProtection found = find_to_change(call, relation);
+  if (!call.ok() || found.row->stored.settings.mode == mode) {
+    return;
   }
-  StoredProtection stored = found.row->stored;
-  if (stored.settings.mode == mode) {
-    return true;
-  }
-  stored.settings.mode = mode;
-  progress->partial = true;
-  const OpenReader way_out(connection->db);
-  return store_table_settings(connection, found.control, stored.relation, stored.settings,
-                              failure) &&
-         write_protect_calls(connection, failure) && prepare_end(connection, failure);
+  TableSettings settings = found.row->stored.settings;
+  settings.mode = mode;
+  call.note_write();
+  const OpenReader way_out(call);
+  store_table_settings(call, found.control, found.row->stored.relation, settings);
+  write_protect_calls(call);
+  prepare_end(call);
 }
 
-bool begin_override(Connection* connection, std::string_view relation, Arena* arena,
-                    Failure* failure) noexcept {
-  if (sqlite3_get_autocommit(connection->db) != 0) {
-    failure->refuse(reasons::override_outside);
-    return false;
-  }
-  NamedProtection found;
-  if (!enter_block(connection, failure) ||
-      !find_named_protection(connection, relation, arena, &found, failure)) {
-    return false;
-  }
-  Transaction& transaction = connection->transaction;
-  const std::string_view table = found.row->stored.relation;
-  if (!transaction.overrides.add({}, table, 0,
-                                 layer(Layer::override_ends) ? transaction.level : 0)) {
-    failure->out_of_memory();
-    return false;
+void begin_override(Call& call, std::string_view table) {
+  Transaction& transaction = call.transaction();
+  const int level = layer(Layer::override_ends) ? transaction.level : 0;
+  if (!transaction.overrides.add({}, table, 0, level)) {
+    return call.require_memory(false);
   }
   char shown[message_capacity];
   TextSink sink(shown, sizeof shown);
   put_escaped(shortened_name(table), &sink);
   sqlite3_log(SQLITE_NOTICE,
               "fence_override: this transaction may write table \"%s\" without assertions", shown);
-  return true;
 }
 
 }  // namespace
 
 // (relation, columns[, inserts])
-void fence_protect_columns(sqlite3_context* context, int count, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  ColumnsCall call;
-  call.has_reader = may_have_reader(connection->db);
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  const auto write = [&](WriteProgress* progress, Failure* refused) {
-    return set_columns_locked(connection, &call, progress, refused);
-  };
-  if (!scope.entered() || !read_columns_call(connection, count, values, &call, &failure) ||
-      !change_protection(connection, write, &failure)) {
-    failure.raise(context);
+FENCE_FUNCTION(fence_protect_columns) {
+  const bool has_reader = may_have_reader(call.db());
+  const std::string_view relation = read_relation(call);
+  std::optional<ColumnNames> columns;
+  if (!call.is_null(1)) {
+    columns = read_column_list(call, read_json(call, 1), lists::columns);
   }
+  const Inserts inserts =
+      call.is_given(2) ? read_choice(call, 2, parse_inserts, reasons::bad_inserts) : Inserts::owner;
+  change_protection(call, [&] { set_columns(call, relation, columns, inserts, has_reader); });
 }
 
 // (relation, mode)
-void fence_protect_mode(sqlite3_context* context, int, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  Arena arena;
-  std::string_view relation;
-  ProtectMode mode = ProtectMode::refuse;
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  const auto write = [&](WriteProgress* progress, Failure* refused) {
-    return set_mode_locked(connection, relation, mode, &arena, progress, refused);
-  };
-  if (!scope.entered() || !read_relation(values[0], &relation, &failure) ||
-      !read_choice(values[1], parse_protect_mode, reasons::bad_protect_mode, &mode, &failure) ||
-      !change_protection(connection, write, &failure)) {
-    failure.raise(context);
-  }
+FENCE_FUNCTION(fence_protect_mode) {
+  const std::string_view relation = read_relation(call);
+  const ProtectMode mode = read_choice(call, 1, parse_protect_mode, reasons::bad_protect_mode);
+  change_protection(call, [&] { set_mode(call, relation, mode); });
 }
 
 // (relation)
-void fence_override(sqlite3_context* context, int, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  Arena arena;
-  std::string_view relation;
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  if (!scope.entered() || !read_relation(values[0], &relation, &failure) ||
-      !begin_override(connection, relation, &arena, &failure)) {
-    fail_assertion(context, connection, failure);
+FENCE_FUNCTION(fence_override) {
+  const std::string_view relation = read_relation(call);
+  call.require(sqlite3_get_autocommit(call.db()) == 0, reasons::override_outside);
+  enter_block(call);
+  const NamedProtection found = find_named_protection(call, relation);
+  if (call.ok()) {
+    begin_override(call, found.row->stored.relation);
   }
+  doom_if_refused(call);
 }
 
 }  // namespace fence

@@ -1,8 +1,6 @@
 #include "sqlite_ext/protect/side_effects.h"
 
 #include "core/base/layer.h"
-#include "sqlite_ext/engine/own_rows.h"
-#include "sqlite_ext/engine/statements.h"
 #include "sqlite_ext/state/sql_words.h"
 
 namespace fence {
@@ -13,27 +11,24 @@ constexpr const char* tables_and_triggers =
     "SELECT type, tbl_name, sql FROM \"%.*w\".sqlite_schema WHERE type IN ('table', 'trigger')"
     " AND name NOT GLOB 'fence_p_*' AND NOT (name GLOB 'fence_*' AND tbl_name GLOB 'fence_*_v1')";
 
-// The keyword, and not the function.
-bool is_replace(const SqlWords& words) noexcept {
-  return words.is("REPLACE") && !words.precedes("(");
-}
+// This means the keyword, and not the function.
+bool is_replace(const SqlWords& words) { return words.is("REPLACE") && !words.precedes("("); }
 
 // Does the text of a running statement that writes pass the test, or is one unknown?
-template <typename Test>
-bool any_writing(sqlite3* db, Test test) noexcept {
+bool any_writing(sqlite3* db, auto test) {
   return any_running(db, [&](sqlite3_stmt* statement, const char* sql) {
     return sqlite3_stmt_readonly(statement) == 0 && (sql == nullptr || test(sql));
   });
 }
 
 // DROP TABLE, for one, deletes rows without saying so.
-bool states_its_writes(const char* sql) noexcept {
+bool states_its_writes(const char* sql) {
   SqlWords words(sql);
   return words.next() && (words.is("INSERT") || words.is("REPLACE") || words.is("UPDATE") ||
                           words.is("DELETE") || words.is("WITH"));
 }
 
-bool statement_replaces(const char* sql) noexcept {
+bool statement_replaces(const char* sql) {
   for (SqlWords words(sql); words.next() && !words.is("INTO") && !words.is("SET");) {
     if (is_replace(words)) {
       return true;
@@ -44,91 +39,83 @@ bool statement_replaces(const char* sql) noexcept {
 
 }  // namespace
 
-bool LateConflicts::may_replace(sqlite3* db) const noexcept {
+bool LateConflicts::may_replace(sqlite3* db) const {
   return schema_replaces || any_writing(db, statement_replaces);
 }
 
-void SideEffects::forget() noexcept {
+void SideEffects::forget() {
   effects_ = nullptr;
   read_ = false;
   arena_.clear();
 }
 
-void SideEffects::add(const Effect& effect) noexcept {
+void SideEffects::add(const Effect& effect) {
   if (auto* added = arena_.make<Effect>()) {
     *added = effect;
-    added->next = effects_;
-    effects_ = added;
+    added->next = std::exchange(effects_, added);
   }
 }
 
-// ON CONFLICT REPLACE, and REFERENCES parent ON event action.
-void SideEffects::read_table(std::string_view table, SqlWords* words) noexcept {
-  Effect effect = {};
-  effect.cause = Cause::foreign_key;
-  effect.target = table;
-  while (words->next()) {
-    if (words->is("CONFLICT") && words->precedes("REPLACE")) {
-      Effect constraint = {};
-      constraint.cause = Cause::constraint;
-      constraint.does = Event::remove;
-      constraint.target = table;
-      constraint.replaces = true;
-      add(constraint);
-    } else if (words->is("REFERENCES") && words->next()) {
-      effect.source = words->name(&arena_);
+// Looks for ON CONFLICT REPLACE, and for REFERENCES parent ON event action.
+void SideEffects::read_table(std::string_view table, SqlWords& words) {
+  Effect effect = {.cause = Cause::foreign_key, .target = table};
+  while (words.next()) {
+    if (words.is("CONFLICT") && words.precedes("REPLACE")) {
+      add({.cause = Cause::constraint, .does = Event::remove, .target = table, .replaces = true});
+    } else if (words.is("REFERENCES") && words.next()) {
+      effect.source = words.name(&arena_);
       const bool names_one =
-          words->precedes("(") && words->next() && words->next() && words->precedes(")");
-      effect.referenced = names_one ? words->name(&arena_) : std::string_view();
-    } else if (words->is("DELETE") || words->is("UPDATE")) {
-      effect.on = words->is("DELETE") ? Event::remove : Event::update;
-      const bool cascades = words->precedes("CASCADE");
-      if (cascades || (words->precedes("SET") && words->next())) {
+          words.precedes("(") && words.next() && words.next() && words.precedes(")");
+      effect.referenced = names_one ? words.name(&arena_) : std::string_view();
+    } else if (words.is("DELETE") || words.is("UPDATE")) {
+      effect.on = words.is("DELETE") ? Event::remove : Event::update;
+      const bool cascades = words.precedes("CASCADE");
+      if (cascades || (words.precedes("SET") && words.next())) {
         effect.does = cascades ? effect.on : Event::update;
-        effect.any_column = effect.does == Event::update && !words->precedes("NULL");
+        effect.any_column = effect.does == Event::update && !words.precedes("NULL");
         add(effect);
       }
     }
   }
 }
 
-// From SET to the end of the statement. An upsert can have several.
-void SideEffects::read_assignments(Effect effect, SqlWords* words) noexcept {
+// Reads from SET to the end of the statement. An upsert can have several.
+void SideEffects::read_assignments(Effect effect, SqlWords& words) {
   effect.does = Event::update;
   bool names = true;
-  bool listing = true;  // after FROM, a comma precedes a table
-  for (int depth = 0; words->next() && !words->is(";");) {
-    if (words->is("(") || words->is(")")) {
-      depth += words->is("(") ? 1 : -1;
-    } else if (words->is(",") || words->is("SET")) {
-      listing |= words->is("SET");
+  bool listing = true;  // After FROM, a comma precedes a table.
+  for (int depth = 0; words.next() && !words.is(";");) {
+    if (words.is("(") || words.is(")")) {
+      depth += words.is("(") ? 1 : -1;
+    } else if (words.is(",") || words.is("SET")) {
+      listing |= words.is("SET");
       names |= listing && depth == 0;
       continue;
-    } else if (words->is("DISTINCT") && words->precedes("FROM")) {
-      words->next();
-    } else if (words->is("FROM")) {
+    } else if (words.is("DISTINCT") && words.precedes("FROM")) {
+      words.next();
+    } else if (words.is("FROM")) {
       listing &= depth > 0;
-    } else if (names && (depth > 0 || words->precedes("="))) {  // RETURNING has a list too
-      effect.column = words->name(&arena_);
+    } else if (names && (depth > 0 || words.precedes("="))) {  // RETURNING has a list too.
+      effect.column = words.name(&arena_);
       add(effect);
     }
     names &= depth > 0;
   }
 }
 
-// At the last word before a statement's table.
-void SideEffects::read_write(Effect* effect, SqlWords* words) noexcept {
-  words->next_table();
-  effect->target = words->name(&arena_);
-  add(*effect);
+// It begins at the last word before a statement's table.
+void SideEffects::read_write(Effect& effect, SqlWords& words) {
+  words.next_table();
+  effect.target = words.name(&arena_);
+  add(effect);
 }
 
-// At UPDATE.
-const SideEffects::Column* SideEffects::read_update_of(SqlWords* words) noexcept {
+// It begins at UPDATE.
+const SideEffects::Column* SideEffects::read_update_of(SqlWords& words) {
   const Column* columns = nullptr;
-  while ((words->precedes("OF") || words->precedes(",")) && words->next() && words->next()) {
+  while ((words.precedes("OF") || words.precedes(",")) && words.next() && words.next()) {
     if (auto* added = arena_.make<Column>()) {
-      *added = {columns, words->name(&arena_)};
+      *added = {columns, words.name(&arena_)};
       columns = added;
     }
   }
@@ -136,48 +123,42 @@ const SideEffects::Column* SideEffects::read_update_of(SqlWords* words) noexcept
 }
 
 // SQLite stores CREATE TRIGGER name [time] event, whatever else the statement began with.
-void SideEffects::read_trigger(std::string_view table, SqlWords* words) noexcept {
-  Effect effect = {};
-  effect.source = table;
+void SideEffects::read_trigger(std::string_view table, SqlWords& words) {
+  Effect effect = {.source = table};
   for (int i = 0; i < 4; ++i) {
-    words->next();
+    words.next();
   }
-  effect.cause = words->is("AFTER") ? Cause::after_trigger : Cause::before_trigger;
-  while (!words->is("INSERT") && !words->is("UPDATE") && !words->is("DELETE") && words->next()) {
+  effect.cause = words.is("AFTER") ? Cause::after_trigger : Cause::before_trigger;
+  while (!words.is("INSERT") && !words.is("UPDATE") && !words.is("DELETE") && words.next()) {
   }
-  effect.on = words->is("UPDATE") ? Event::update : Event::remove;
-  effect.on = words->is("INSERT") ? Event::insert : effect.on;
+  effect.on = words.is("UPDATE") ? Event::update : Event::remove;
+  effect.on = words.is("INSERT") ? Event::insert : effect.on;
   effect.update_of = read_update_of(words);
   read_statements(effect, words);
 }
 
-void SideEffects::read_statements(Effect effect, SqlWords* words) noexcept {
-  while (words->next()) {
-    if (words->is("INTO") || words->is("DELETE")) {
-      effect.does = words->is("INTO") ? Event::insert : Event::remove;
-      if (words->is("DELETE")) {
-        words->next();
+void SideEffects::read_statements(Effect effect, SqlWords& words) {
+  while (words.next()) {
+    if (words.is("INTO") || words.is("DELETE")) {
+      effect.does = words.is("INTO") ? Event::insert : Event::remove;
+      if (words.is("DELETE")) {
+        words.next();
       }
-      read_write(&effect, words);
-    } else if (words->is("UPDATE") && !words->precedes("SET")) {  // else an upsert
-      effect.replaces =
-          words->precedes("OR") && words->next() && words->next() && is_replace(*words);
+      read_write(effect, words);
+    } else if (words.is("UPDATE") && !words.precedes("SET")) {  // DO UPDATE SET is an upsert.
+      effect.replaces = words.precedes("OR") && words.next() && words.next() && is_replace(words);
       effect.does = Event::update;
-      read_write(&effect, words);
-    } else if (words->is("SET")) {
+      read_write(effect, words);
+    } else if (words.is("SET")) {
       read_assignments(effect, words);
     }
-    effect.replaces = words->is("REPLACE") && words->precedes("INTO");
+    effect.replaces = words.is("REPLACE") && words.precedes("INTO");
   }
 }
 
-bool SideEffects::read(Connection* connection, Failure* failure) noexcept {
+void SideEffects::read(Call& call) {
   for (const char* schema : {"main", "temp"}) {
-    OwnRows rows(connection);
-    if (!rows.start(tables_and_triggers, schema, failure)) {
-      return false;
-    }
-    while (rows.step(failure)) {
+    for (OneOffQuery rows(call, tables_and_triggers, schema); rows.next();) {
       const char* table = arena_.copy(rows.text(1));
       const char* sql = arena_.copy(rows.text(2));
       if (arena_.failed()) {
@@ -185,23 +166,21 @@ bool SideEffects::read(Connection* connection, Failure* failure) noexcept {
       }
       SqlWords words(sql);
       if (rows.text(0) == "table") {
-        read_table(table, &words);
+        read_table(table, words);
       } else {
-        read_trigger(table, &words);
+        read_trigger(table, words);
       }
     }
-    if (arena_.failed()) {
-      failure->out_of_memory();
-    }
-    if (failure->failed()) {
-      return false;
-    }
+    call.require_memory(!arena_.failed());
   }
-  read_ = true;
-  return true;
+  if (call.ok()) {
+    read_ = true;
+  } else {
+    forget();
+  }
 }
 
-bool SideEffects::follows(const Effect& effect, const Effect& cause) noexcept {
+bool SideEffects::follows(const Effect& effect, const Effect& cause) {
   if (!same_name(effect.source, cause.target)) {
     return false;
   }
@@ -219,7 +198,7 @@ bool SideEffects::follows(const Effect& effect, const Effect& cause) noexcept {
 
 // As SQLite does, it compares UPDATE OF with the names that are set. Any UPDATE can run the action
 // of a foreign key, which may reference a generated column.
-bool SideEffects::may_fire(const Effect& effect, const Effect& cause) noexcept {
+bool SideEffects::may_fire(const Effect& effect, const Effect& cause) {
   bool named = effect.update_of == nullptr || cause.cause == Cause::foreign_key;
   for (const Column* one = effect.update_of; one != nullptr; one = one->next) {
     named |= same_name(one->name, cause.column);
@@ -228,13 +207,11 @@ bool SideEffects::may_fire(const Effect& effect, const Effect& cause) noexcept {
          (effect.on == Event::remove || (effect.on == cause.does && named));
 }
 
-template <typename Starts, typename Follows, typename Matters>
-bool SideEffects::reaches(Starts starts, Follows comes_next, Matters matters) noexcept {
+bool SideEffects::reaches(auto starts, auto comes_next, auto matters) {
   Effect* pending = nullptr;
   const auto reach = [&](Effect* effect) {
     effect->reached = true;
-    effect->next_reached = pending;
-    pending = effect;
+    effect->next_reached = std::exchange(pending, effect);
   };
   for (Effect* one = effects_; one != nullptr; one = one->next) {
     one->reached = false;
@@ -257,20 +234,18 @@ bool SideEffects::reaches(Starts starts, Follows comes_next, Matters matters) no
   return false;
 }
 
-template <typename Starts, typename Matters>
-bool SideEffects::leads_to(std::string_view table, Starts starts, Matters matters) noexcept {
+bool SideEffects::leads_to(std::string_view table, auto starts, auto matters) {
   return reaches(starts, follows,
                  [&](const Effect& one) { return same_name(one.target, table) && matters(one); });
 }
 
-bool SideEffects::may_change_own_row(sqlite3* db, std::string_view table,
-                                     Failure* failure) noexcept {
-  return any_writing(db, [&](const char* sql) {
+bool SideEffects::may_change_own_row(Call& call, std::string_view table) {
+  return any_writing(call.db(), [&](const char* sql) {
     SideEffects statement;
     SqlWords words(sql);
-    statement.read_statements({}, &words);
-    if (statement.arena_.failed()) {
-      failure->out_of_memory();
+    statement.read_statements({}, words);
+    call.require_memory(!statement.arena_.failed());
+    if (!call.ok()) {
       return true;
     }
     const auto fired = [&](const Effect& one) {
@@ -286,16 +261,19 @@ bool SideEffects::may_change_own_row(sqlite3* db, std::string_view table,
   });
 }
 
-bool SideEffects::find(Connection* connection, const ProtectionSql& table, LateConflicts* found,
-                       Failure* failure) noexcept {
+LateConflicts SideEffects::find(Call& call, const ProtectionSql& table) {
   const bool is_exposed = table.has_open_inserts() || table.is_unique_and_unlisted({}) ||
                           table.is_unique_with_others({});
   if (!is_exposed || !layer(Layer::late_conflict)) {
-    return true;
+    return {};
   }
-  if (!read_ && !read(connection, failure)) {
-    return false;
+  if (!read_) {
+    read(call);
   }
+  if (!call.ok()) {
+    return {};
+  }
+  LateConflicts found;
   const std::string_view name = table.table_name();
   // The foreign keys of a first victim act before SQLite looks for the next.
   const auto in_gap = [&](const Effect& one) {
@@ -303,38 +281,33 @@ bool SideEffects::find(Connection* connection, const ProtectionSql& table, LateC
            one.cause == (one.on == Event::remove ? Cause::foreign_key : Cause::before_trigger);
   };
   const auto sets = [](const Effect& one) { return one.any_column || !one.column.empty(); };
-  found->by_update = leads_to(name, in_gap, [&](const Effect& one) {
+  found.by_update = leads_to(name, in_gap, [&](const Effect& one) {
     return sets(one) && table.is_unique_and_unlisted(one.column);
   });
-  found->by_insert = table.has_open_inserts() && leads_to(name, in_gap, [](const Effect& one) {
-                       return one.does == Event::insert;
-                     });
+  found.by_insert = table.has_open_inserts() && leads_to(name, in_gap, [](const Effect& one) {
+                      return one.does == Event::insert;
+                    });
   for (Effect* first = effects_; first != nullptr; first = first->next) {
     if (first->on == Event::update && in_gap(*first)) {
       first->changes_own_row = leads_to(
           name, [&](const Effect& one) { return &one == first; },
           [&](const Effect& one) { return sets(one) && table.is_unique_with_others(one.column); });
-      found->by_own_row |= first->changes_own_row;
+      found.by_own_row |= first->changes_own_row;
     }
   }
-  found->swaps_rows = leads_to(
-      name,
-      [&](const Effect& one) {
-        return one.cause == Cause::before_trigger && one.on != Event::insert &&
-               same_name(one.source, name);
-      },
-      [&](const Effect& one) {
-        return !one.column.empty() && table.is_unique_and_unlisted(one.column, true);
-      });
-  found->schema_replaces =
-      found->any() && leads_to(
-                          name,
-                          [&](const Effect& one) {
-                            return one.replaces &&
-                                   (one.cause != Cause::constraint || same_name(one.target, name));
-                          },
-                          [](const Effect&) { return true; });
-  return true;
+  const auto before_change = [&](const Effect& one) {
+    return one.cause == Cause::before_trigger && one.on != Event::insert &&
+           same_name(one.source, name);
+  };
+  found.swaps_rows = leads_to(name, before_change, [&](const Effect& one) {
+    return !one.column.empty() && table.is_unique_and_unlisted(one.column, true);
+  });
+  const auto replaces = [&](const Effect& one) {
+    return one.replaces && (one.cause != Cause::constraint || same_name(one.target, name));
+  };
+  found.schema_replaces =
+      found.any() && leads_to(name, replaces, [](const Effect&) { return true; });
+  return found;
 }
 
 }  // namespace fence

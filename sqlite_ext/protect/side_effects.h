@@ -14,32 +14,31 @@ class SqlWords;
 
 // How REPLACE could come to delete a row that the lookup did not find.
 struct LateConflicts {
-  bool by_update = false;  // an UPDATE without an assertion gives it the unique value
-  bool by_insert = false;  // an open insert creates it
+  bool by_update = false;  // An UPDATE without an assertion gives it the unique value.
+  bool by_insert = false;  // An open insert creates it.
   // The row that is being updated gets another value in a unique index of several columns. SQLite
   // combines it with the statement's values, and no trigger sees the result.
   bool by_own_row = false;
-  bool schema_replaces = false;  // the table or a trigger has the REPLACE, so no statement needs it
-  // Without any REPLACE: an UPDATE without an assertion can put another row in the place of the one
-  // that SQLite is about to update or delete.
+  // The table or a trigger has the REPLACE, so no statement needs it.
+  bool schema_replaces = false;
+  // Even without REPLACE, an UPDATE without an assertion can put another row in the place of the
+  // one that SQLite is about to update or delete.
   bool swaps_rows = false;
 
-  bool any() const noexcept { return by_update || by_insert || by_own_row; }
+  bool any() const { return by_update || by_insert || by_own_row; }
   // Can REPLACE apply to the table in a statement that is running?
-  bool may_replace(sqlite3* db) const noexcept;
+  bool may_replace(sqlite3* db) const;
 };
 
 class SideEffects {
  public:
-  // Reads the schemas main and temp when a table first needs them. False: failed.
-  bool find(Connection* connection, const ProtectionSql& table, LateConflicts* found,
-            Failure* failure) noexcept;
-  bool was_read() const noexcept { return read_; }
-  void forget() noexcept;
+  // Reads the schemas main and temp when a table first needs them. The table must have no fault.
+  LateConflicts find(Call& call, const ProtectionSql& table);
+  bool was_read() const { return read_; }
+  void forget();
 
   // Can a running statement fire a trigger for which find() has set the table's by_own_row?
-  // True also if memory runs out, which is then the failure.
-  bool may_change_own_row(sqlite3* db, std::string_view table, Failure* failure) noexcept;
+  bool may_change_own_row(Call& call, std::string_view table);
 
  private:
   enum class Event : unsigned char { insert, update, remove };
@@ -52,39 +51,37 @@ class SideEffects {
 
   // The event `on` in table `source` leads to the event `does` in table `target`.
   struct Effect {
-    Effect* next;
-    Cause cause;
-    Event on;
-    std::string_view source;
-    Event does;
-    std::string_view target;
-    std::string_view column;      // that an update sets to something other than NULL
-    bool any_column;              // foreign keys are not read that closely
-    std::string_view referenced;  // the one column of `source` that a foreign key names
-    const Column* update_of;      // of a trigger; nullptr: every UPDATE fires it
-    bool replaces;
-    bool changes_own_row;  // it is a reason for by_own_row of `source`
-    bool reached;
-    Effect* next_reached;
+    Effect* next = nullptr;
+    Cause cause = {};
+    Event on = {};
+    std::string_view source = {};
+    Event does = {};
+    std::string_view target = {};
+    std::string_view column = {};       // An update sets it to something other than NULL.
+    bool any_column = false;            // Foreign keys are not read that closely.
+    std::string_view referenced = {};   // A foreign key names only this column of `source`.
+    const Column* update_of = nullptr;  // It is null if every UPDATE fires the trigger.
+    bool replaces = false;
+    bool changes_own_row = false;  // It is a reason for by_own_row of `source`.
+    bool reached = false;
+    Effect* next_reached = nullptr;
   };
 
-  bool read(Connection* connection, Failure* failure) noexcept;
-  static bool follows(const Effect& effect, const Effect& cause) noexcept;
-  static bool may_fire(const Effect& effect, const Effect& cause) noexcept;
-  void read_table(std::string_view table, SqlWords* words) noexcept;
-  void read_trigger(std::string_view table, SqlWords* words) noexcept;
-  const Column* read_update_of(SqlWords* words) noexcept;
-  void read_statements(Effect effect, SqlWords* words) noexcept;
-  void read_write(Effect* effect, SqlWords* words) noexcept;
-  void read_assignments(Effect effect, SqlWords* words) noexcept;
-  void add(const Effect& effect) noexcept;
+  void read(Call& call);
+  static bool follows(const Effect& effect, const Effect& cause);
+  static bool may_fire(const Effect& effect, const Effect& cause);
+  void read_table(std::string_view table, SqlWords& words);
+  void read_trigger(std::string_view table, SqlWords& words);
+  const Column* read_update_of(SqlWords& words);
+  void read_statements(Effect effect, SqlWords& words);
+  void read_write(Effect& effect, SqlWords& words);
+  void read_assignments(Effect effect, SqlWords& words);
+  void add(const Effect& effect);
 
   // Is there an effect that `matters` among those that `starts` chooses and those that follow?
-  template <typename Starts, typename Follows, typename Matters>
-  bool reaches(Starts starts, Follows comes_next, Matters matters) noexcept;
+  bool reaches(auto starts, auto comes_next, auto matters);
   // The same for effects that write the table.
-  template <typename Starts, typename Matters>
-  bool leads_to(std::string_view table, Starts starts, Matters matters) noexcept;
+  bool leads_to(std::string_view table, auto starts, auto matters);
 
   Arena arena_;
   Effect* effects_ = nullptr;

@@ -3,27 +3,19 @@
 #ifndef FENCE_SQLITE_EXT_SPELLED_NAME_H
 #define FENCE_SQLITE_EXT_SPELLED_NAME_H
 
-#include <string_view>
-
-#include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/protect/table_shape.h"
 #include "sqlite_ext/state/protection_store.h"
 
 namespace fence {
 
-// The table's name, which only the schema main may precede. Returns the text itself where it spells
-// no such name, or where the arena has failed.
-std::string_view spelled_table(std::string_view text, Arena* arena) noexcept;
+// Returns the table's name, which only the schema main may precede, or the text itself if it spells
+// no such name.
+std::string_view spelled_table(Call& call, std::string_view text);
 
-// Replaces each name by the one that it spells, unless a column has exactly that name. *json: the
-// list with the names as the schema has them. ZF010 if two turn out to be the same.
-bool respell_columns(const TableShape& shape, const ListRule& rule, TextList* columns,
-                     std::string_view* json, Arena* arena, Failure* failure) noexcept;
-
-// Reads the shape of the table that a call names, and puts the real names of the table and its key
-// columns into `wanted`.
-bool read_spelled_table(Connection* connection, StoredProtection* wanted, TextList* columns,
-                        TableShape* shape, Arena* arena, Failure* failure) noexcept;
+// Replaces each name by the one that it spells, unless a column has exactly that name. Returns the
+// JSON list of the names as the schema has them. It fails with ZF010 if two are the same.
+std::string_view respell_columns(Call& call, const TableShape& shape, const ListRule& rule,
+                                 ColumnNames columns);
 
 }  // namespace fence
 

@@ -4,32 +4,30 @@
 
 #include <string_view>
 
-#include "sqlite_ext/base/arena.h"
-#include "sqlite_ext/engine/failure.h"
+#include "sqlite_ext/engine/call.h"
 
 namespace fence {
 
-struct Connection;
 class SchemaRows;
 
-// What the rowid is called where no column has that name.
+// The rowid has each of these names, unless a column has it.
 inline constexpr const char* rowid_names[] = {"rowid", "oid", "_rowid_"};
 
 struct TableColumn {
   const char* name = nullptr;
-  const char* fallback = nullptr;  // the text of its DEFAULT, if it has one
-  bool fallback_constant = false;  // a number, a text or a blob
+  const char* fallback = nullptr;  // This is the text of its DEFAULT, if it has one.
+  bool fallback_constant = false;  // That is a number, a text or a blob.
   bool not_null = false;
   bool generated = false;
 };
 
 struct UniqueColumn {
   UniqueColumn* next = nullptr;
-  int column = 0;  // its number in the table; below 0: an expression
+  int column = 0;  // This is its number in the table, or below 0 for an expression.
   const char* collation = nullptr;
 };
 
-// By which REPLACE finds rows that it deletes unseen.
+// By such an index, REPLACE finds the rows that it deletes unseen.
 struct UniqueIndex {
   UniqueIndex* next = nullptr;
   const char* name = nullptr;
@@ -40,42 +38,39 @@ struct UniqueIndex {
 
 class TableShape {
  public:
-  // Reads what main has under that name, which is compared as SQLite does, in either case. Only
-  // where there is an ordinary table is the rest read. schema: of a protected table, where it was
-  // read already. False: failed.
-  bool read(Connection* connection, std::string_view relation, const SchemaRows* schema,
-            Failure* failure) noexcept;
+  // Reads what main has under that name, in either case. Only an ordinary table has columns and
+  // indexes. A protected table can be looked up in `schema`. After a failure, nothing exists.
+  void read(Call& call, std::string_view relation, const SchemaRows* schema = nullptr);
 
-  bool exists() const noexcept { return name_ != nullptr; }
-  // "is a view" and the like, or nullptr where it is an ordinary table.
-  const char* kind_fault() const noexcept { return kind_fault_; }
-  // As the schema spells it.
-  const char* name() const noexcept { return name_; }
+  bool exists() const { return name_ != nullptr; }
+  // Returns "it is a view" or the like, and null for an ordinary table.
+  const char* kind_fault() const { return kind_fault_; }
+  // Returns it as the schema spells it.
+  const char* name() const { return name_; }
 
-  int column_count() const noexcept { return column_count_; }
-  const TableColumn& column(int number) const noexcept { return columns_[number]; }
-  // Its number, or -1.
-  int find_column(std::string_view name) const noexcept;
+  const TableColumn& column(int number) const { return columns_[number]; }
+  // Returns its number, or -1.
+  int find_column(std::string_view name) const;
   // The same after SET, where a name that no column has can only mean the rowid.
-  int find_assigned(std::string_view name) const noexcept {
+  int find_assigned(std::string_view name) const {
     const int column = find_column(name);
     return column < 0 ? rowid_column_ : column;
   }
 
-  bool has_rowid() const noexcept { return has_rowid_; }
-  // The column that is another name of the rowid, or -1.
-  int rowid_column() const noexcept { return rowid_column_; }
-  // What the rowid can be called, whatever the columns are called; nullptr: nothing.
-  const char* rowid_name() const noexcept;
-  const UniqueIndex* uniques() const noexcept { return uniques_; }
+  bool has_rowid() const { return has_rowid_; }
+  // Returns the column that is another name of the rowid, or -1.
+  int rowid_column() const { return rowid_column_; }
+  // Returns a name of the rowid that no column hides, or null.
+  const char* rowid_name() const;
+  const UniqueIndex* uniques() const { return uniques_; }
 
  private:
-  bool find(Connection* connection, std::string_view relation, Failure* failure) noexcept;
-  bool count_columns(Connection* connection, int* count, Failure* failure) noexcept;
-  void take(std::string_view type, std::string_view name, std::string_view sql) noexcept;
-  bool read_columns(Connection* connection, Failure* failure) noexcept;
-  bool read_uniques(Connection* connection, Failure* failure) noexcept;
-  bool read_index(Connection* connection, UniqueIndex* index, Failure* failure) noexcept;
+  void find(Call& call, std::string_view relation);
+  void take(std::string_view type, std::string_view name, std::string_view sql);
+  void read_columns(Call& call);
+  void read_uniques(Call& call);
+  void read_index(Call& call, UniqueIndex& index);
+  const char* copy(Call& call, std::string_view text);
 
   Arena arena_;
   const char* name_ = nullptr;

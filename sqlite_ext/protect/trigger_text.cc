@@ -9,7 +9,7 @@ constexpr const char* unasked = "ZF020 guard_broken: the check of Fence was not 
 
 }  // namespace
 
-void ProtectionSql::put_key(sqlite3_str* sql, const char* row) const noexcept {
+void ProtectionSql::put_key(sqlite3_str* sql, const char* row) const {
   if (key_count_ == 0) {
     const std::string_view key = protection_->key.value;
     sqlite3_str_appendf(sql, "%.*Q", static_cast<int>(key.size()), key.data());
@@ -17,8 +17,8 @@ void ProtectionSql::put_key(sqlite3_str* sql, const char* row) const noexcept {
   }
   const char* function = key_function_ == KeyFunction::raising ? "fence_key(" : "fence_row_key_v1(";
   const char* before = key_count_ == 1 ? "" : function;
-  for (int i = 0; i < key_count_; ++i) {
-    sqlite3_str_appendf(sql, "%s%s.\"%w\"", before, row, shape_->column(key_[i]).name);
+  for (const int column : key()) {
+    sqlite3_str_appendf(sql, "%s%s.\"%w\"", before, row, shape_->column(column).name);
     before = ", ";
   }
   sqlite3_str_appendall(sql, key_count_ == 1 ? "" : ")");
@@ -26,7 +26,7 @@ void ProtectionSql::put_key(sqlite3_str* sql, const char* row) const noexcept {
 
 // An authorizer may have SQLite put NULL in the place of a function.
 void ProtectionSql::put_check(sqlite3_str* sql, const char* row, const char* rowid,
-                              bool is_open_insert) const noexcept {
+                              bool is_open_insert) const {
   const std::string_view ns = protection_->ns;
   sqlite3_str_appendf(sql, " SELECT CASE WHEN fence_check_v1(%Q, %.*Q, ", shape_->name(),
                       static_cast<int>(ns.size()), ns.data());
@@ -42,7 +42,7 @@ void ProtectionSql::put_check(sqlite3_str* sql, const char* row, const char* row
 }
 
 // NEW has -1 as long as a row has no number, so a row that has it could not be told from that.
-void ProtectionSql::put_victims(sqlite3_str* sql, bool of_update) const noexcept {
+void ProtectionSql::put_victims(sqlite3_str* sql, bool of_update) const {
   if (looks_for_rowid()) {
     const char* rowid = shape_->rowid_name();
     put_check(sql, "v", nullptr);
@@ -65,7 +65,7 @@ void ProtectionSql::put_victims(sqlite3_str* sql, bool of_update) const noexcept
   }
 }
 
-void ProtectionSql::put_unique(sqlite3_str* sql, const UniqueIndex& unique) const noexcept {
+void ProtectionSql::put_unique(sqlite3_str* sql, const UniqueIndex& unique) const {
   put_check(sql, "v", nullptr);
   sqlite3_str_appendf(sql, " FROM \"%w\" AS v", shape_->name());
   const char* before = " WHERE";
@@ -79,7 +79,7 @@ void ProtectionSql::put_unique(sqlite3_str* sql, const UniqueIndex& unique) cons
   }
 }
 
-void ProtectionSql::put_other_row(sqlite3_str* sql) const noexcept {
+void ProtectionSql::put_other_row(sqlite3_str* sql) const {
   if (shape_->has_rowid()) {
     sqlite3_str_appendf(sql, " AND v.%s <> OLD.%s", shape_->rowid_name(), shape_->rowid_name());
     return;
@@ -97,7 +97,7 @@ void ProtectionSql::put_other_row(sqlite3_str* sql) const noexcept {
   sqlite3_str_appendall(sql, ")");
 }
 
-void ProtectionSql::put_column(sqlite3_str* sql, int column, const char** comma) const noexcept {
+void ProtectionSql::put_column(sqlite3_str* sql, int column, const char** comma) const {
   sqlite3_str_appendf(sql, "%s\"%w\"", *comma, shape_->column(column).name);
   *comma = ", ";
   if (column == shape_->rowid_column()) {
@@ -106,7 +106,7 @@ void ProtectionSql::put_column(sqlite3_str* sql, int column, const char** comma)
 }
 
 // SQLite compares the names that an UPDATE sets, and the rowid has several.
-void ProtectionSql::put_rowid_names(sqlite3_str* sql, const char** comma) const noexcept {
+void ProtectionSql::put_rowid_names(sqlite3_str* sql, const char** comma) const {
   for (const char* name : rowid_names) {
     if (shape_->find_column(name) < 0) {
       sqlite3_str_appendf(sql, "%s%s", *comma, name);
@@ -115,26 +115,18 @@ void ProtectionSql::put_rowid_names(sqlite3_str* sql, const char** comma) const 
   }
 }
 
-// Of the first `count` of owned_.
-void ProtectionSql::put_columns(sqlite3_str* sql, int count) const noexcept {
-  const char* comma = " ";
-  for (int i = 0; i < count; ++i) {
-    put_column(sql, owned_[i], &comma);
-  }
-}
-
 // A chain of ORs would exceed SQLite's limit on the depth of expressions in a wide table.
-void ProtectionSql::put_changed(sqlite3_str* sql, int count) const noexcept {
+void ProtectionSql::put_changed(sqlite3_str* sql, std::span<const int> columns) const {
   sqlite3_str_appendall(sql, " WHEN CASE");
-  for (int i = 0; i < count; ++i) {
-    const char* name = shape_->column(owned_[i]).name;
+  for (const int column : columns) {
+    const char* name = shape_->column(column).name;
     sqlite3_str_appendf(sql, " WHEN fence_same_v1(OLD.\"%w\", NEW.\"%w\") IS NOT 1 THEN 1", name,
                         name);
   }
   sqlite3_str_appendall(sql, " END");
 }
 
-void ProtectionSql::put_unique_columns(sqlite3_str* sql) const noexcept {
+void ProtectionSql::put_unique_columns(sqlite3_str* sql) const {
   const char* comma = " ";
   if (looks_for_rowid() && shape_->rowid_column() >= 0) {
     put_column(sql, shape_->rowid_column(), &comma);
@@ -150,13 +142,16 @@ void ProtectionSql::put_unique_columns(sqlite3_str* sql) const noexcept {
 }
 
 // UPDATE OF keeps the expensive lookups out of updates that can neither move nor displace a row.
-void ProtectionSql::put_event(sqlite3_str* sql, ProtectionPart part) const noexcept {
+void ProtectionSql::put_event(sqlite3_str* sql, ProtectionPart part) const {
   constexpr const char* events[] = {"BEFORE INSERT",    "AFTER INSERT",     "BEFORE INSERT",
                                     "BEFORE UPDATE",    "BEFORE UPDATE OF", "BEFORE UPDATE OF",
                                     "BEFORE UPDATE OF", "BEFORE DELETE"};
   sqlite3_str_appendf(sql, " %s", events[index(part)]);
   if (part == ProtectionPart::columns || part == ProtectionPart::move) {
-    put_columns(sql, part == ProtectionPart::move ? key_count_ : owned_count_);
+    const char* comma = " ";
+    for (const int column : part == ProtectionPart::move ? key() : owned()) {
+      put_column(sql, column, &comma);
+    }
   } else if (part == ProtectionPart::displace) {
     put_unique_columns(sql);
   }
@@ -165,7 +160,7 @@ void ProtectionSql::put_event(sqlite3_str* sql, ProtectionPart part) const noexc
 
 // With columns, the trigger for all updates still fires, and asks whether it can leave the check to
 // the trigger for columns. Otherwise nothing would notice a renamed column or a new unique index.
-void ProtectionSql::put_condition(sqlite3_str* sql, ProtectionPart part) const noexcept {
+void ProtectionSql::put_condition(sqlite3_str* sql, ProtectionPart part) const {
   const bool has_columns = protection_->settings.columns.known;
   // A row that SQLite numbers has -1 before it comes.
   if (part == ProtectionPart::insert && numbers_key()) {
@@ -175,11 +170,11 @@ void ProtectionSql::put_condition(sqlite3_str* sql, ProtectionPart part) const n
   } else if (part == ProtectionPart::update && has_columns) {
     sqlite3_str_appendf(sql, " WHEN fence_columns_v1(%Q, '%s') IS NOT 1", shape_->name(), file_);
   } else if (part == ProtectionPart::columns || (part == ProtectionPart::move && has_columns)) {
-    put_changed(sql, part == ProtectionPart::move ? key_count_ : owned_count_);
+    put_changed(sql, part == ProtectionPart::move ? key() : owned());
   }
 }
 
-void ProtectionSql::put_trigger(sqlite3_str* sql, ProtectionPart part) const noexcept {
+void ProtectionSql::put_trigger(sqlite3_str* sql, ProtectionPart part) const {
   put_event(sql, part);
   put_condition(sql, part);
   sqlite3_str_appendall(sql, " BEGIN");
@@ -196,9 +191,8 @@ void ProtectionSql::put_trigger(sqlite3_str* sql, ProtectionPart part) const noe
   sqlite3_str_appendall(sql, " END");
 }
 
-void ProtectionSql::make_part(ProtectionPart part) noexcept {
-  const char* name =
-      arena_.adopt(sqlite3_mprintf("%s%s_%s", protection_prefix, shape_->name(), part_name(part)));
+void ProtectionSql::make_part(ProtectionPart part) {
+  const char* name = arena_.adopt(print_part_name(shape_->name(), part));
   name_[index(part)] = name;
   if (name == nullptr || !needs(part)) {
     return;

@@ -1,7 +1,10 @@
 #include "sqlite_ext/protect/unasserted.h"
 
 #include "core/base/layer.h"
+#include "sqlite_ext/protect/refuse.h"
 #include "sqlite_ext/state/sql_words.h"
+#include "sqlite_ext/txn/function.h"
+#include "sqlite_ext/txn/transaction.h"
 
 namespace fence {
 
@@ -14,139 +17,125 @@ const Reason changed_by_drop = {
     "DELETE them first"};
 
 // Is it a DROP TABLE? Then `words` is left at the table's name.
-bool finds_dropped_table(SqlWords* words) noexcept {
-  while (words->next() && words->is(";")) {
+bool finds_dropped_table(SqlWords& words) {
+  while (words.next() && words.is(";")) {
   }
-  if (!words->is("DROP") || !words->next() || !words->is("TABLE")) {
+  if (!words.is("DROP") || !words.next() || !words.is("TABLE")) {
     return false;
   }
-  if (words->precedes("IF")) {
-    words->next();
-    words->next();
+  if (words.precedes("IF")) {
+    words.next();
+    words.next();
   }
-  return words->next_table();
+  return words.next_table();
 }
 
 // With foreign keys on, DROP TABLE deletes the table's rows first. A migration that rebuilds a
 // parent does not mean to empty its children, whatever else it may do to them.
-bool check_no_drop(Connection* connection, CheckedRow* row, Failure* failure) noexcept {
-  Transaction& transaction = connection->transaction;
+void check_no_drop(Call& call, CheckedRow& row) {
+  Transaction& transaction = call.transaction();
   if ((transaction.no_drop.known && transaction.no_drop.value == transaction.statement_number) ||
       !layer(Layer::drop_cascade)) {
-    return true;
+    return;
   }
   Arena arena;
   bool drops = false;
-  const bool drops_another = any_running(connection->db, [&](sqlite3_stmt*, const char* sql) {
+  const bool drops_another = any_running(call.db(), [&](sqlite3_stmt*, const char* sql) {
     SqlWords words(sql == nullptr ? "" : sql);
-    if (!finds_dropped_table(&words)) {
+    if (!finds_dropped_table(words)) {
       return false;
     }
     drops = true;
-    return !same_name(words.name(&arena), row->table);
+    return !same_name(words.name(&arena), row.table);
   });
-  if (arena.failed()) {
-    failure->out_of_memory();
-  } else if (drops_another) {
-    TextSink(row->shown, sizeof row->shown).put(shortened_name(row->table));
-    Refusal refusal;
-    refusal.reason = &changed_by_drop;
-    refusal.fault = row->shown;
-    refusal.ns = row->ns;
-    refusal.key = row->has_valid_key ? row->key : std::string_view();
-    failure->refuse(refusal);
-  } else if (!drops && transaction.enlisted()) {  // else Fence would not hear of the next statement
+  call.require_memory(!arena.failed());
+  if (drops_another) {
+    call.refuse(row.refusal(changed_by_drop));
+  } else if (!drops && transaction.enlisted()) {  // Only then does Fence hear of the next one.
     transaction.no_drop = transaction.statement_number;
   }
-  return !failure->failed();
 }
 
-void log_write(CheckedRow* row) noexcept {
-  TextSink(row->shown, sizeof row->shown).put(shortened_name(row->table));
-  Refusal report;
-  report.reason = row->has_valid_key ? &reasons::warned_write : &reasons::warned_bad_key;
-  report.fault = row->shown;
-  report.ns = row->ns;
-  report.key = row->has_valid_key ? row->key : std::string_view();
-  Failure rendered;
-  rendered.refuse(report);
-  sqlite3_log(SQLITE_WARNING, "%s", rendered.message());
+void log_write(CheckedRow& row) {
+  Failure report;
+  report.refuse(row.refusal(row.has_valid_key ? reasons::warned_write : reasons::warned_bad_key));
+  sqlite3_log(SQLITE_WARNING, "%s", report.message());
 }
 
 // warned_at is written in the statement that writes the row, so whatever undoes one undoes both.
-bool report_write(Connection* connection, CheckedRow* row, std::string_view relation,
-                  Failure* failure) noexcept {
-  Transaction& transaction = connection->transaction;
+void report_write(Call& call, CheckedRow& row, std::string_view relation) {
+  Transaction& transaction = call.transaction();
   if (transaction.warned.find({}, relation) != nullptr) {
-    return true;
+    return;
   }
-  if (connection->in_call) {
-    failure->refuse(reasons::nested_call);  // its statements and its ticket are in use
-    return false;
-  }
+  // The statements and the ticket of an outer call are in use.
+  call.require(!call.connection()->in_call, reasons::nested_call);
   // A rollback of the statement below would free the remembered name.
-  Arena arena;
-  const char* name = arena.copy(relation);
+  const std::string_view name = call.copy(relation);
   const bool is_first = transaction.reported.find({}, relation) == nullptr;
-  if (name == nullptr || !transaction.reported.add({}, relation, 0, 0)) {
-    failure->out_of_memory();
-    return false;
-  }
-  if (is_first) {
+  call.require_memory(call.ok() && transaction.reported.add({}, relation, 0, 0));
+  if (call.ok() && is_first) {
     log_write(row);
   }
-  const LimitScope limits(connection->db);
-  if (store_warning(connection, name, failure) &&
-      !transaction.warned.add({}, name, 0, transaction.level)) {
-    failure->out_of_memory();
-  }
-  return !failure->failed();
+  const LimitScope limits(call.db());
+  store_warning(call, name);
+  remember(call, transaction.warned, {{}, name}, 0);
 }
 
 }  // namespace
 
-bool writes_main(const Connection& connection) noexcept {
-  return sqlite3_txn_state(connection.db, "main") == SQLITE_TXN_WRITE;
+Refusal CheckedRow::refusal(const Reason& reason) {
+  TextSink(shown, sizeof shown).put(shortened_name(table));
+  Refusal made = refusal_of(reason, shown);
+  made.ns = ns;
+  made.key = has_valid_key ? key : std::string_view();
+  return made;
 }
 
-bool check_shared_table(Connection* connection, std::string_view table, std::string_view file,
-                        TableRule* rule, Failure* failure) noexcept {
-  Transaction& transaction = connection->transaction;
-  if (!transaction.statement_compared) {
-    if (!enlist(connection, failure)) {
-      return false;
-    }
-    transaction.tables_compared = false;
+TableRule check_shared_table(Call& call, std::string_view table, std::string_view file) {
+  Transaction& transaction = call.transaction();
+  const bool is_first_of_statement = !transaction.statement_compared;
+  if (is_first_of_statement) {
+    enlist(call);
   }
-  ProtectedTables& tables = connection->protected_tables;
-  Authority authority = Authority::epoch;
-  transaction.statement_compared =
-      tables.check_table(connection, table, file, &authority, failure) &&
-      tables.find_rule(connection, table, rule, failure);
-  rule->compares_columns &= !rule->late.swaps_rows;
+  if (!call.ok()) {
+    return {};
+  }
+  transaction.tables_compared &= !is_first_of_statement;
+  ProtectedTables& tables = call.connection()->protected_tables;
+  tables.check_table(call, table, file);
+  TableRule rule = tables.find_rule(call, table);
+  transaction.statement_compared = call.ok();
+  rule.compares_columns &= !rule.late.swaps_rows;
   // A row that REPLACE deletes after Fence's lookup then needs its key when it comes into conflict.
-  if (rule->late.any() && rule->late.may_replace(connection->db)) {
-    rule->compares_columns &= !rule->late.by_update;
-    rule->inserts = rule->late.by_insert ? Inserts::owner : rule->inserts;
+  if (rule.late.any() && rule.late.may_replace(call.db())) {
+    rule.compares_columns &= !rule.late.by_update;
+    rule.inserts = rule.late.by_insert ? Inserts::owner : rule.inserts;
   }
-  return transaction.statement_compared;
+  return rule;
 }
 
-bool admit_unasserted(Connection* connection, CheckedRow* row, TableRule* rule,
-                      Failure* failure) noexcept {
+bool admit_unasserted(Call& call, CheckedRow& row, TableRule& rule) {
   UnassertedWrite write;
-  write.overridden = connection->transaction.overrides.find({}, rule->relation) != nullptr;
-  write.is_insert = row->is_insert;
-  write.has_valid_key = row->has_valid_key;
-  if ((!row->is_insert && !check_no_drop(connection, row, failure)) ||
-      judge_unasserted(write, rule->inserts, rule->mode) == Outcome::refused ||
-      !writes_main(*connection) ||
-      !check_shared_table(connection, row->table, row->file, rule, failure)) {
+  write.overridden = call.transaction().overrides.find({}, rule.relation) != nullptr;
+  write.is_insert = row.is_insert;
+  write.has_valid_key = row.has_valid_key;
+  if (!row.is_insert && call.ok()) {
+    check_no_drop(call, row);
+  }
+  if (!call.ok() || judge_unasserted(write, rule.inserts, rule.mode) == Outcome::refused ||
+      !writes_main(call.db())) {
     return false;
   }
-  const Outcome outcome = judge_unasserted(write, rule->inserts, rule->mode);
-  return outcome == Outcome::allowed ||
-         (outcome != Outcome::refused && report_write(connection, row, rule->relation, failure));
+  rule = check_shared_table(call, row.table, row.file);
+  const Outcome outcome = judge_unasserted(write, rule.inserts, rule.mode);
+  if (!call.ok() || outcome == Outcome::refused) {
+    return false;
+  }
+  if (outcome != Outcome::allowed) {
+    report_write(call, row, rule.relation);
+  }
+  return call.ok();
 }
 
 }  // namespace fence

@@ -3,7 +3,7 @@
 #ifndef FENCE_SQLITE_EXT_UNASSERTED_H
 #define FENCE_SQLITE_EXT_UNASSERTED_H
 
-#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/protect/protected_tables.h"
 
 namespace fence {
 
@@ -14,22 +14,23 @@ struct CheckedRow {
   std::string_view file;
   bool key_asserted = false;
   bool has_valid_key = true;
-  bool is_insert = false;  // known only where anyone may insert
-  char shown[104];         // the table, in a message
+  bool is_insert = false;  // A trigger only says so if anyone may insert.
+  char shown[104];         // This is room for the table's name in a refusal.
+
+  // Returns a refusal that names the table, the namespace and a valid key. It points into the row.
+  Refusal refusal(const Reason& reason);
 };
 
-// False where no trigger of main can be the caller. Such a call must have no effect.
-bool writes_main(const Connection& connection) noexcept;
+// Without main's write lock, no trigger of main can be the caller. Such a call must have no effect.
+inline bool writes_main(sqlite3* db) { return sqlite3_txn_state(db, "main") == SQLITE_TXN_WRITE; }
 
 // As ProtectedTables::check_table, but the schema is compared once in each statement, since no
-// assertion does that here. Then finds the table's rule for this statement.
-bool check_shared_table(Connection* connection, std::string_view table, std::string_view file,
-                        TableRule* rule, Failure* failure) noexcept;
+// assertion does that here. Returns the table's rule for this statement.
+TableRule check_shared_table(Call& call, std::string_view table, std::string_view file);
 
-// Lets the row pass if it may, and reports that in mode warn. False without a failure: the caller
+// Returns whether the row may pass, and reports that in mode warn. If it may not, the caller
 // refuses it. `rule` may be read again.
-bool admit_unasserted(Connection* connection, CheckedRow* row, TableRule* rule,
-                      Failure* failure) noexcept;
+bool admit_unasserted(Call& call, CheckedRow& row, TableRule& rule);
 
 }  // namespace fence
 

@@ -1,218 +1,273 @@
-// The calls of executors: executor_register, shard_release, executor_deregister, shard_rebalance
-// and shard_depose.
+// The calls of a space's executors, and shard_rebalance and shard_depose. All but a plain renewal
+// load and store the whole space.
 #include "core/shard/executor_calls.h"
 
-#include "core/base/argument.h"
+#include <algorithm>
+
 #include "core/base/failpoint.h"
+#include "core/shard/shard_report.h"
 #include "sqlite_ext/base/json_text.h"
-#include "sqlite_ext/engine/functions.h"
-#include "sqlite_ext/shard/executor_call.h"
+#include "sqlite_ext/engine/json_argument.h"
+#include "sqlite_ext/shard/shard_store.h"
+#include "sqlite_ext/txn/function.h"
 #include "sqlite_ext/txn/write_scope.h"
 
 namespace fence {
 
-bool read_executor_call(sqlite3_value** values, ExecutorCall* call, Failure* failure) noexcept {
-  std::string_view text;
-  if (!read_name(values[0], reasons::bad_space, &call->space, failure)) {
-    return false;
-  }
-  if (sqlite3_value_type(values[1]) == SQLITE_TEXT &&
-      !read_bytes(values[1], reasons::bad_executor, &text, failure)) {
-    return false;
-  }
-  if (!parse_writer(text, &call->id) || !spell_uuid(text, &call->spelled)) {
-    failure->refuse(reasons::bad_executor);
-    return false;
-  }
-  return true;
-}
-
-bool take_answer(const LoadedSpace& loaded, int self, Arena* arena, LeaseAnswer* answer,
-                 Failure* failure) noexcept {
-  const ShardSpace& space = loaded.space;
-  answer->remaining_ms = remaining_ms(space.executors[self], loaded.now_ms);
-  OwnedShards* holding = &answer->holding;
-  *holding = {space.incarnation, space.revision,
-              arena->make<OwnedShard>(static_cast<size_t>(space.shard_count)), 0};
-  if (holding->shards == nullptr) {
-    failure->out_of_memory();
-    return false;
-  }
-  for (int i = 0; i < space.shard_count; ++i) {
-    const Shard& shard = space.shards[i];
-    if (shard.owner == self) {
-      holding->shards[holding->count++] = {i, shard.epoch, shard.seen, shard.next != no_executor};
-    }
-  }
-  return true;
-}
-
 namespace {
 
-bool refuse(const Reason& reason, Failure* failure) noexcept {
-  failure->refuse(reason);
-  return false;
-}
-
-// Runs act(LoadedSpace*, Failure*) on the whole space, under the lock and in a transaction of its
-// own, and stores what it has changed.
-template <typename Act>
-bool change_space(Connection* connection, std::string_view name, Arena* arena, Act act,
-                  Failure* failure) noexcept {
-  const auto write = [&](WriteProgress*, Failure* refused) {
-    Control control;
-    LoadedSpace loaded;
-    const bool done = look_at_control(connection, &control, refused) &&
-                      load_space(connection, control.seal_key, name, arena, &loaded, refused) &&
-                      check_generation(connection, control.generation, refused) &&
-                      act(&loaded, refused) && store_space(connection, &loaded, refused);
-    FENCE_FAILPOINT("shards.before_commit");
-    return done;
-  };
-  return run_alone(connection, write, failure);
-}
-
-// (space, executor, writer, address[, previous])
-struct RegisterCall {
-  ExecutorCall executor;
-  Registration wanted;
-  HeldList previous;
+// The first two arguments: (space, executor).
+struct ExecutorCall {
+  std::string_view space;
+  WriterHash id{};
+  UuidText spelled{};
 };
 
-bool read_register(Connection* connection, int count, sqlite3_value** values, Arena* arena,
-                   RegisterCall* call, Failure* failure) noexcept {
-  if (!read_executor_call(values, &call->executor, failure) ||
-      !read_writer(values[2], &call->wanted.writer, failure) ||
-      !read_name(values[3], reasons::bad_address, &call->wanted.address, failure) ||
-      (count > 4 && !read_report(connection, values[4], lists::previous, take_held, arena,
-                                 &call->previous, failure))) {
-    return false;
+ExecutorCall read_executor_call(SqlCall& call) {
+  ExecutorCall caller;
+  caller.space = call.name(0, reasons::bad_space);
+  call.require(call.type(1) == SQLITE_TEXT, reasons::bad_executor);
+  const std::string_view text = call.payload(1, reasons::bad_executor);
+  call.require(parse_writer(text, &caller.id) && spell_uuid(text, &caller.spelled),
+               reasons::bad_executor);
+  return caller;
+}
+
+// As read_list, but NULL or a missing argument is an empty array.
+template <typename Item, typename Take>
+std::span<Item> read_report(SqlCall& call, int argument, const ListRule& rule, Take take) {
+  return call.is_null(argument) ? std::span<Item>() : read_list<Item>(call, argument, rule, take);
+}
+
+// What an executor is told about its lease.
+struct LeaseAnswer {
+  int64_t remaining_ms = 0;
+  OwnedShards holding;
+};
+
+// Returns the answer for the executor whose index is `self`. Its shards are in the call's memory.
+LeaseAnswer take_answer(Call& call, const LoadedSpace& loaded, int self) {
+  const ShardSpace& space = loaded.space;
+  const std::span<OwnedShard> owned = call.make<OwnedShard>(space.shard_count);
+  if (!call.ok()) {
+    return {};
   }
-  call->wanted.id = call->executor.id;
-  call->wanted.previous = call->previous.items;
-  call->wanted.previous_count = call->previous.count;
-  return true;
+  int count = 0;
+  for (int i = 0; i < space.shard_count; ++i) {
+    if (const Shard& shard = space.shards[i]; shard.owner == self) {
+      owned[count++] = {i, shard.epoch, shard.seen, shard.next != no_executor};
+    }
+  }
+  return {remaining_ms(space.executors[self], loaded.now_ms),
+          {space.incarnation, space.revision, owned.data(), count}};
+}
+
+void answer_lease(SqlCall& call, const ExecutorCall& caller, const LeaseAnswer& answer) {
+  if (call.ok()) {
+    JsonResult json(call.context());
+    put_lease(caller.spelled, answer.remaining_ms, answer.holding, &json);
+    json.finish();
+  }
+}
+
+// Loads the space in a transaction of its own, and stores what `change` has changed. That is not
+// called after a failure.
+void change_space(Call& call, std::string_view name, FunctionRef<void(LoadedSpace&)> change) {
+  run_alone(call, [&] {
+    const Control control = look_at_control(call);
+    LoadedSpace loaded = load_space(call, control.seal_key, name);
+    check_generation(call, control.generation);
+    if (call.ok()) {
+      change(loaded);
+    }
+    store_space(call, loaded);
+    FENCE_FAILPOINT("shards.before_commit");
+  });
 }
 
 }  // namespace
 
-void executor_register(sqlite3_context* context, int count, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  Arena arena;
-  RegisterCall call;
+// (space, executor, writer, address[, previous])
+FENCE_FUNCTION(executor_register) {
+  const ExecutorCall caller = read_executor_call(call);
+  const WriterHash writer = call.writer(2);
+  const std::string_view address = call.name(3, reasons::bad_address);
+  const std::span previous = read_report<HeldShard>(call, 4, lists::previous, take_held);
+  const Registration wanted = {caller.id, writer, address, previous.data(),
+                               static_cast<int>(previous.size())};
   LeaseAnswer answer;
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  const auto act = [&](LoadedSpace* loaded, Failure* refused) {
+  change_space(call, caller.space, [&](LoadedSpace& loaded) {
     int self = no_executor;
-    const Reason* reason = register_executor(call.wanted, loaded->now_ms, &loaded->space, &self);
-    return (reason == nullptr || refuse(*reason, refused)) &&
-           take_answer(*loaded, self, &arena, &answer, refused);
-  };
-  if (!scope.entered() || !read_register(connection, count, values, &arena, &call, &failure) ||
-      !change_space(connection, call.executor.space, &arena, act, &failure)) {
-    failure.raise(context);
-    return;
-  }
-  JsonResult json(context);
-  put_lease(call.executor.spelled, answer.remaining_ms, answer.holding, &json);
-  json.finish();
+    call.check(register_executor(wanted, loaded.now_ms, &loaded.space, &self));
+    answer = take_answer(call, loaded, self);
+  });
+  answer_lease(call, caller, answer);
 }
 
-// (space, executor, shards): how many of its own it gave up.
-void shard_release(sqlite3_context* context, int, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  Arena arena;
-  ExecutorCall call;
-  ShardList list;
+// (space, executor, shards): how many of its own shards it has given up.
+FENCE_FUNCTION(shard_release) {
+  const ExecutorCall caller = read_executor_call(call);
+  const std::span shards = read_list<int>(call, 2, lists::shards, take_shard_number);
   int released = 0;
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  const auto read = [&] {
-    return read_executor_call(values, &call, &failure) &&
-           read_list(connection, values[2], lists::shards, take_shard_number, &arena, &list,
-                     &failure);
-  };
-  const auto act = [&](LoadedSpace* loaded, Failure* refused) {
-    const Reason* reason = release_listed_shards(call.id, list.items, list.count, loaded->now_ms,
-                                                 &loaded->space, &released);
-    return reason == nullptr || refuse(*reason, refused);
-  };
-  if (!scope.entered() || !read() || !change_space(connection, call.space, &arena, act, &failure)) {
-    failure.raise(context);
-    return;
-  }
-  sqlite3_result_int(context, released);
+  change_space(call, caller.space, [&](LoadedSpace& loaded) {
+    call.check(release_listed_shards(caller.id, shards.data(), static_cast<int>(shards.size()),
+                                     loaded.now_ms, &loaded.space, &released));
+  });
+  call.result(released);
 }
 
-// (space, executor): did it hold a lease? Never fails a shutdown.
-void executor_deregister(sqlite3_context* context, int, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  Arena arena;
-  ExecutorCall call;
+// (space, executor): whether it held a lease. A missing space must not fail a shutdown.
+FENCE_FUNCTION(executor_deregister) {
+  const ExecutorCall caller = read_executor_call(call);
   bool held = false;
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  const auto act = [&](LoadedSpace* loaded, Failure*) {
-    held = end_executor_lease(call.id, loaded->now_ms, &loaded->space);
-    return true;
-  };
-  if (!scope.entered() || !read_executor_call(values, &call, &failure)) {
-    failure.raise(context);
-    return;
+  Attempt attempt(call);
+  change_space(attempt, caller.space, [&](LoadedSpace& loaded) {
+    held = end_executor_lease(caller.id, loaded.now_ms, &loaded.space);
+  });
+  if (attempt.failure().refusal().reason != &reasons::no_shard_space) {
+    call.adopt(attempt);
   }
-  if (!change_space(connection, call.space, &arena, act, &failure) &&
-      failure.refusal().reason != &reasons::no_shard_space) {
-    failure.raise(context);
-    return;
-  }
-  sqlite3_result_int(context, held ? 1 : 0);
+  call.result(held);
 }
 
-// (space): how many shards are on their way.
-void shard_rebalance(sqlite3_context* context, int, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  Arena arena;
-  std::string_view space;
+// (space): how many shards are on their way to another executor.
+FENCE_FUNCTION(shard_rebalance) {
   int pending = 0;
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  const auto act = [&](LoadedSpace* loaded, Failure*) {
-    pending = rebalance(loaded->now_ms, &loaded->space);
-    return true;
-  };
-  if (!scope.entered() || !read_name(values[0], reasons::bad_space, &space, &failure) ||
-      !change_space(connection, space, &arena, act, &failure)) {
-    failure.raise(context);
-    return;
-  }
-  sqlite3_result_int(context, pending);
+  change_space(call, call.name(0, reasons::bad_space),
+               [&](LoadedSpace& loaded) { pending = rebalance(loaded.now_ms, &loaded.space); });
+  call.result(pending);
 }
 
 // (space, shard): whether it had an owner.
-void shard_depose(sqlite3_context* context, int, sqlite3_value** values) {
-  Connection* connection = connection_of(context);
-  Arena arena;
-  std::string_view space;
-  int64_t shard = 0;
-  bool owned = false;
-  Failure failure;
-  const CallScope scope(connection, &failure);
-  const auto act = [&](LoadedSpace* loaded, Failure* refused) {
-    if (shard >= loaded->space.shard_count) {
-      refused->refuse(reasons::bad_shard, loaded->space.shard_count);
-      return false;
-    }
-    owned = depose_shard(static_cast<int>(shard), loaded->now_ms, &loaded->space);
-    return true;
-  };
-  if (!scope.entered() || !read_name(values[0], reasons::bad_space, &space, &failure) ||
-      !read_number(values[1], reasons::bad_shard_number, &shard, &failure) ||
-      !change_space(connection, space, &arena, act, &failure)) {
-    failure.raise(context);
-    return;
+FENCE_FUNCTION(shard_depose) {
+  const std::string_view space = call.name(0, reasons::bad_space);
+  const int64_t shard = call.number(1, reasons::bad_shard_number);
+  bool was_owned = false;
+  change_space(call, space, [&](LoadedSpace& loaded) {
+    call.require(shard < loaded.space.shard_count, reasons::bad_shard, loaded.space.shard_count);
+    was_owned = call.ok() && depose_shard(static_cast<int>(shard), loaded.now_ms, &loaded.space);
+  });
+  call.result(was_owned);
+}
+
+namespace {
+
+// What a plain renewal reads: the lease, and the executor's own shards.
+struct Lease {
+  SealKey seal_key;
+  StoredSpace space;
+  std::optional<Executor> executor;
+  OwnedShards holding;
+  bool same_boot = false;
+  int64_t now_ms = 0;
+
+  // Whether more than the lease must be written.
+  bool needs_space(const Report& report) const {
+    return !same_boot || has_news(report, holding) || has_new_recall(holding, now_ms);
   }
-  sqlite3_result_int(context, owned ? 1 : 0);
+  // Whether more than the lease may be written.
+  bool is_due() const { return space.due_ms <= now_ms; }
+};
+
+OwnedShards read_own_shards(Call& call, const SealKey& seal_key, const StoredSpace& space,
+                            const WriterHash& owner) {
+  std::span<OwnedShard> owned = call.make<OwnedShard>(16);
+  int count = 0;
+  for (Query row(call, Sql::own_shards, {space.name, owner}); row.next();) {
+    if (count == std::ssize(owned)) {
+      const std::span<OwnedShard> full = std::exchange(owned, call.make<OwnedShard>(2 * count));
+      std::copy_n(full.data(), call.ok() ? count : 0, owned.data());
+    }
+    StoredShard stored;
+    call.require(take_shard(row, seal_key, space.name, stored) && stored.owner == owner,
+                 reasons::corrupt_shards);
+    if (!call.ok()) {
+      return {};
+    }
+    owned[count++] = {static_cast<int>(stored.shard), stored.epoch, stored.seen,
+                      !is_nobody(stored.next), stored.since_ms};
+  }
+  return {space.incarnation, space.revision, owned.data(), count};
+}
+
+Lease read_lease(Call& call, const ExecutorCall& caller) {
+  const Control control = look_at_control(call);
+  const BootId here = read_boot_id(call);
+  Lease lease;
+  lease.seal_key = control.seal_key;
+  lease.space = read_space(call, control.seal_key, caller.space);
+  check_generation(call, control.generation);
+  lease.executor = find_executor(call, control.seal_key, caller.space, caller.id);
+  lease.holding = read_own_shards(call, control.seal_key, lease.space, caller.id);
+  lease.same_boot = lease.space.boot == here;
+  lease.now_ms = boot_ms();
+  return lease;
+}
+
+LeaseAnswer renew_alone(Call& call, const Lease& lease) {
+  Executor executor = lease.executor.value_or(Executor());
+  call.check(judge_lease(executor, lease.executor.has_value(), lease.now_ms));
+  executor.deadline_ms = renewed_deadline(executor, lease.space.lease_ms, lease.now_ms);
+  write_executor(call, Sql::update_executor, lease.seal_key, lease.space.name, executor);
+  return {remaining_ms(executor, lease.now_ms), lease.holding};
+}
+
+// The same in the whole space, with what was reported and what is due.
+LeaseAnswer renew_in_space(Call& call, const ExecutorCall& caller, const Report& report,
+                           const SealKey& seal_key) {
+  LoadedSpace loaded = load_space(call, seal_key, caller.space);
+  int self = no_executor;
+  if (call.ok()) {
+    call.check(renew_executor(caller.id, report, loaded.now_ms, &loaded.space, &self));
+  }
+  const LeaseAnswer answer = take_answer(call, loaded, self);
+  store_space(call, loaded);
+  return answer;
+}
+
+// Reads without the lock. If that fails, the read under the lock says what is wrong.
+bool expects_whole_space(Call& call, const ExecutorCall& caller, const Report& report) {
+  Attempt attempt(call);
+  const Lease lease = read_lease(attempt, caller);
+  return attempt.ok() && (lease.needs_space(report) || lease.is_due());
+}
+
+// A plain renewal is not flushed, because a lease that a power cut shortens ends with its machine.
+// Epochs and owners are flushed, so a renewal that may change them runs as the other calls do.
+LeaseAnswer renew(Call& call, const ExecutorCall& caller, const Report& report) {
+  check_alone(call);
+  LeaseAnswer answer;
+  const auto write = [&](bool is_whole) {
+    const Lease lease = read_lease(call, caller);
+    if (!call.ok()) {
+      return WriteOutcome::done;
+    }
+    if (!is_whole && lease.needs_space(report)) {
+      return WriteOutcome::needs_flush;
+    }
+    answer =
+        is_whole ? renew_in_space(call, caller, report, lease.seal_key) : renew_alone(call, lease);
+    FENCE_FAILPOINT("renew.before_commit");
+    return WriteOutcome::done;
+  };
+  if (expects_whole_space(call, caller, report) ||
+      run_write(call, [&] { return write(false); }) == WriteOutcome::needs_flush) {
+    run_alone(call, [&] { return write(true); });
+  }
+  return answer;
+}
+
+}  // namespace
+
+// (space, executor[, claimed[, fenced]]) moves the deadline of one lease. It reads and changes the
+// rest of the space only if something is due there, or if the executor reports something new.
+FENCE_FUNCTION(executor_renew) {
+  const ExecutorCall caller = read_executor_call(call);
+  const std::span claimed = read_report<HeldShard>(call, 2, lists::claimed, take_held);
+  const std::span fenced = read_report<Conflict>(call, 3, lists::fenced, take_conflict);
+  const Report report = {claimed.data(), static_cast<int>(claimed.size()), fenced.data(),
+                         static_cast<int>(fenced.size())};
+  answer_lease(call, caller, renew(call, caller, report));
 }
 
 }  // namespace fence

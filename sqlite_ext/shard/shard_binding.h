@@ -1,4 +1,5 @@
-// A namespace comes to a shard space, or loses epochs in one.
+// Keeps the epochs of a shard space above those that a bound namespace has used, so that the owners
+// of its shards can claim the namespace's keys. Call these functions under main's write lock.
 #ifndef FENCE_SQLITE_EXT_SHARD_BINDING_H
 #define FENCE_SQLITE_EXT_SHARD_BINDING_H
 
@@ -7,14 +8,13 @@
 
 namespace fence {
 
-// Mints the shards of the space past the records that the namespace has and past its floor, so that
-// their owners can claim its keys. Under main's write lock. ZF012 where there is no such space.
-bool mint_past_records(Connection* connection, const NamespaceState& state, std::string_view ns,
-                       std::string_view space, Failure* failure) noexcept;
+// Mints the shards of the space past the namespace's records and past its floor. It fails with
+// ZF012 if there is no such space.
+void mint_past_records(Call& call, const NamespaceState& state, std::string_view ns,
+                       std::string_view space);
 
-// The same for a namespace that is bound, of which only the floor has risen.
-bool mint_past_floor(Connection* connection, const NamespaceState& state,
-                     Failure* failure) noexcept;
+// The same for a namespace that is bound already, and whose floor has risen.
+void mint_past_floor(Call& call, const NamespaceState& state);
 
 }  // namespace fence
 

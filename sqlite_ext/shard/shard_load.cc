@@ -1,269 +1,205 @@
-// A whole shard space, from its rows to what core/ works with and back.
+// A whole shard space, from its rows to what core/ works with, and back.
+#include <algorithm>
+
 #include "core/base/failpoint.h"
-#include "sqlite_ext/engine/clock.h"
-#include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/file_format.h"
+#include "sqlite_ext/engine/query.h"
 #include "sqlite_ext/shard/shard_store.h"
 
 namespace fence {
 
 namespace {
 
-// Finds the number of an executor by its hash, whose bytes are random.
+// Finds the index of an executor by its hash, whose bytes are random.
 class ExecutorIndex {
  public:
-  explicit ExecutorIndex(const ShardSpace& space) noexcept : space_(space) {
+  explicit ExecutorIndex(const ShardSpace& space) : space_(space) {
     for (int i = 0; i < space.executor_count; ++i) {
-      slots_[free_slot(space.executors[i].id)] = static_cast<int16_t>(i + 1);
+      slots_[slot_of(space.executors[i].id)] = static_cast<int16_t>(i + 1);
     }
   }
 
-  // no_executor: of nobody. False: there is none of that hash.
-  bool find(const WriterHash& id, int* executor) const noexcept {
-    *executor = no_executor;
+  // Returns no_executor for nobody, and nothing for a hash that no executor has.
+  std::optional<int> find(const WriterHash& id) const {
     if (is_nobody(id)) {
-      return true;
+      return no_executor;
     }
-    for (size_t at = first_slot(id); slots_[at] != 0; at = next_slot(at)) {
-      if (space_.executors[slots_[at] - 1].id == id) {
-        *executor = slots_[at] - 1;
-        return true;
-      }
-    }
-    return false;
+    const int entry = slots_[slot_of(id)];
+    return entry == 0 ? std::nullopt : std::optional(entry - 1);
   }
 
  private:
   static constexpr size_t slot_count = 4096;
   static_assert(slot_count > 2 * most_executors, "so that a search is short");
 
-  static size_t first_slot(const WriterHash& id) noexcept {
-    return (size_t{id.bytes[0]} << 8 | id.bytes[1]) % slot_count;
-  }
-  static size_t next_slot(size_t slot) noexcept { return (slot + 1) % slot_count; }
-  size_t free_slot(const WriterHash& id) const noexcept {
-    size_t at = first_slot(id);
-    while (slots_[at] != 0) {
-      at = next_slot(at);
+  // Returns the slot that has the executor, or else the free one where it belongs.
+  size_t slot_of(const WriterHash& id) const {
+    size_t at = (size_t{id.bytes[0]} << 8 | id.bytes[1]) % slot_count;
+    while (slots_[at] != 0 && space_.executors[slots_[at] - 1].id != id) {
+      at = (at + 1) % slot_count;
     }
     return at;
   }
 
   const ShardSpace& space_;
-  int16_t slots_[slot_count] = {};  // 0: none, else its number and 1
+  int16_t slots_[slot_count] = {};  // Each has an index plus 1, or 0 if it is free.
 };
 
-bool refuse_corrupt(Failure* failure) noexcept {
-  failure->refuse(reasons::corrupt_shards);
-  return false;
-}
-
-bool end_of_rows(Connection* connection, const Use& use, Failure* failure) noexcept {
-  if (use.rc() != SQLITE_OK) {
-    refuse_unreadable(connection, use.rc(), failure);
-  }
-  return use.rc() == SQLITE_OK;
-}
-
-bool load_executors(Connection* connection, Arena* arena, LoadedSpace* loaded,
-                    Failure* failure) noexcept {
-  ShardSpace* space = &loaded->space;
-  space->executors = arena->make<Executor>(most_executors + 1);
-  Use use(connection, Sql::executors);
-  if (use.ready()) {
-    bind_field(use.get(), 1, text_field(loaded->stored.name));
-  }
-  while (space->executors != nullptr && use.step()) {
-    if (space->executor_count == most_executors) {
-      return refuse_corrupt(failure);
+void load_executors(Call& call, LoadedSpace& loaded, Arena& memory) {
+  ShardSpace& space = loaded.space;
+  space.executors = memory.make<Executor>(most_executors + 1);
+  call.require_memory(space.executors != nullptr);
+  for (Query row(call, Sql::executors, {loaded.stored.name}); row.next();) {
+    Executor executor;
+    if (space.executor_count == most_executors ||
+        !take_executor(row, loaded.seal_key, loaded.stored.name, executor)) {
+      return call.refuse(reasons::corrupt_shards);
     }
-    Executor* one = &space->executors[space->executor_count++];
-    *one = Executor();
-    if (!take_executor(use.get(), loaded->seal_key, loaded->stored.name, one)) {
-      return refuse_corrupt(failure);
+    const char* address = memory.copy(executor.address);
+    if (address == nullptr) {
+      return call.require_memory(false);
     }
-    one->address = {arena->copy(one->address), one->address.size()};
+    executor.address = {address, executor.address.size()};
+    space.executors[space.executor_count++] = executor;
   }
-  if (arena->failed()) {
-    failure->out_of_memory();
-    return false;
-  }
-  loaded->stored_executors = space->executor_count;
-  return end_of_rows(connection, use, failure);
+  loaded.stored_executors = space.executor_count;
 }
 
-bool load_shards(Connection* connection, Arena* arena, LoadedSpace* loaded,
-                 Failure* failure) noexcept {
-  ShardSpace* space = &loaded->space;
-  const auto wanted = static_cast<int>(loaded->stored.shards);
-  space->shards = arena->make<Shard>(static_cast<size_t>(wanted));
-  if (space->shards == nullptr) {
-    failure->out_of_memory();
-    return false;
-  }
-  const ExecutorIndex index(*space);
-  Use use(connection, Sql::shards);
-  if (use.ready()) {
-    bind_field(use.get(), 1, text_field(loaded->stored.name));
-  }
-  while (use.step()) {
+void load_shards(Call& call, LoadedSpace& loaded, Arena& memory) {
+  ShardSpace& space = loaded.space;
+  const int64_t wanted = loaded.stored.shards;
+  space.shards = memory.make<Shard>(static_cast<size_t>(wanted));
+  call.require_memory(space.shards != nullptr);
+  const ExecutorIndex index(space);
+  for (Query row(call, Sql::shards, {loaded.stored.name}); row.next();) {
     StoredShard stored;
-    Shard shard;
-    if (!take_shard(use.get(), loaded->seal_key, loaded->stored.name, &stored) ||
-        stored.shard != space->shard_count || space->shard_count == wanted ||
-        !index.find(stored.owner, &shard.owner) || !index.find(stored.next, &shard.next)) {
-      return refuse_corrupt(failure);
+    const bool is_next = take_shard(row, loaded.seal_key, loaded.stored.name, stored) &&
+                         stored.shard == space.shard_count && stored.shard < wanted;
+    const std::optional<int> owner = index.find(stored.owner);
+    const std::optional<int> next = index.find(stored.next);
+    if (!is_next || !owner || !next) {
+      return call.refuse(reasons::corrupt_shards);
     }
+    Shard& shard = space.shards[space.shard_count++] = Shard();
     shard.epoch = stored.epoch;
     shard.seen = stored.seen;
+    shard.owner = *owner;
+    shard.next = *next;
     shard.since_ms = stored.since_ms;
-    space->shards[space->shard_count++] = shard;
   }
-  return end_of_rows(connection, use, failure) &&
-         (space->shard_count == wanted || refuse_corrupt(failure));
+  call.require(space.shard_count == wanted, reasons::corrupt_shards);
 }
 
 // Containers with boot ids of their own share the machine's clock. If each change of the id renewed
 // all leases, that of a dead executor would never lapse while the others take turns.
-bool runs_on_this_clock(const ShardSpace& space, int64_t now_ms) noexcept {
+bool runs_on_this_clock(const ShardSpace& space, int64_t now_ms) {
   int64_t latest_ms = 0;
-  for (int i = 0; i < space.executor_count; ++i) {
-    const Executor& one = space.executors[i];
-    latest_ms =
-        one.tenure == Tenure::live && one.deadline_ms > latest_ms ? one.deadline_ms : latest_ms;
+  for (const Executor& executor : std::span(space.executors, space.executor_count)) {
+    if (executor.tenure == Tenure::live) {
+      latest_ms = std::max(latest_ms, executor.deadline_ms);
+    }
   }
   return latest_ms > now_ms && latest_ms <= now_ms + space.lease_ms;
 }
 
-}  // namespace
-
-bool load_space(Connection* connection, const SealKey& seal_key, std::string_view name,
-                Arena* arena, LoadedSpace* loaded, Failure* failure) noexcept {
-  BootId here;
-  loaded->seal_key = seal_key;
-  StoredSpace* stored = &loaded->stored;
-  if (!read_boot_id(connection, &here, failure) ||
-      !read_space(connection, seal_key, name, stored, failure)) {
-    return false;
-  }
-  ShardSpace* space = &loaded->space;
-  space->lease_ms = stored->lease_ms;
-  space->revoke_ms = stored->revoke_ms;
-  space->incarnation = stored->incarnation;
-  space->revision = stored->revision;
-  if (!load_executors(connection, arena, loaded, failure) ||
-      !load_shards(connection, arena, loaded, failure)) {
-    return false;
-  }
-  loaded->now_ms = boot_ms();
-  if (stored->boot != here) {
-    stored->boot = here;
-    if (!runs_on_this_clock(*space, loaded->now_ms)) {
-      restart_clock(loaded->now_ms, space);
+void store_executors(Call& call, const LoadedSpace& loaded) {
+  for (int i = 0; i < loaded.space.executor_count && call.ok(); ++i) {
+    const Executor& executor = loaded.space.executors[i];
+    if (executor.changed && executor.tenure != Tenure::gone) {
+      const Sql sql = i < loaded.stored_executors ? Sql::update_executor : Sql::insert_executor;
+      write_executor(call, sql, loaded.seal_key, loaded.stored.name, executor);
     }
   }
-  return true;
 }
 
-namespace {
-
-WriterHash id_of(const ShardSpace& space, int executor) noexcept {
-  return executor == no_executor ? WriterHash{} : space.executors[executor].id;
+StoredShard row_of_shard(const ShardSpace& space, int number) {
+  const Shard& shard = space.shards[number];
+  StoredShard row;
+  row.shard = number;
+  row.epoch = shard.epoch;
+  row.seen = shard.seen;
+  row.since_ms = shard.since_ms;
+  if (shard.owner != no_executor) {
+    row.owner = space.executors[shard.owner].id;
+    row.writer = space.executors[shard.owner].writer;
+  }
+  if (shard.next != no_executor) {
+    row.next = space.executors[shard.next].id;
+  }
+  return row;
 }
 
-bool store_shards(Connection* connection, const LoadedSpace& loaded, Failure* failure) noexcept {
-  const ShardSpace& space = loaded.space;
-  for (int i = 0; i < space.shard_count; ++i) {
-    const Shard& shard = space.shards[i];
-    if (!shard.changed) {
-      continue;
-    }
-    StoredShard row;
-    row.shard = i;
-    row.epoch = shard.epoch;
-    row.seen = shard.seen;
-    row.owner = id_of(space, shard.owner);
-    row.writer = shard.owner == no_executor ? WriterHash{} : space.executors[shard.owner].writer;
-    row.next = id_of(space, shard.next);
-    row.since_ms = shard.since_ms;
-    if (!write_shard(connection, Sql::update_shard, loaded.seal_key, loaded.stored.name, row,
-                     failure)) {
-      return false;
+void store_shards(Call& call, const LoadedSpace& loaded) {
+  for (int i = 0; i < loaded.space.shard_count && call.ok(); ++i) {
+    if (loaded.space.shards[i].changed) {
+      write_shard(call, Sql::update_shard, loaded.seal_key, loaded.stored.name,
+                  row_of_shard(loaded.space, i));
     }
   }
-  return true;
 }
 
-bool store_executors(Connection* connection, const LoadedSpace& loaded, Failure* failure) noexcept {
-  const ShardSpace& space = loaded.space;
-  for (int i = 0; i < space.executor_count; ++i) {
-    const Executor& one = space.executors[i];
-    const bool stored = i < loaded.stored_executors;
-    if (one.tenure != Tenure::gone && one.changed &&
-        !write_executor(connection, stored ? Sql::update_executor : Sql::insert_executor,
-                        loaded.seal_key, loaded.stored.name, one, true, failure)) {
-      return false;
+// Call this after store_shards, so that no shard names them any longer.
+void remove_gone_executors(Call& call, const LoadedSpace& loaded) {
+  for (int i = 0; i < loaded.stored_executors && call.ok(); ++i) {
+    if (loaded.space.executors[i].tenure == Tenure::gone) {
+      remove_executor(call, loaded.stored.name, loaded.space.executors[i]);
     }
   }
-  return true;
-}
-
-// After the shards, of which none is theirs any more.
-bool remove_gone(Connection* connection, const LoadedSpace& loaded, Failure* failure) noexcept {
-  const ShardSpace& space = loaded.space;
-  for (int i = 0; i < loaded.stored_executors; ++i) {
-    const Executor& one = space.executors[i];
-    if (one.tenure != Tenure::gone) {
-      continue;
-    }
-    Executor last = one;
-    last.tenure = Tenure::ended;  // as far as a trigger can see
-    Row row;
-    row.kind = "executor gone";
-    row.add(text_field(loaded.stored.name));
-    row.add(blob_field(one.id.bytes, sizeof one.id.bytes));
-    if (!write_executor(connection, Sql::update_executor, loaded.seal_key, loaded.stored.name, last,
-                        false, failure) ||
-        !write_row(connection, Sql::delete_executor, row, failure)) {
-      return false;
-    }
-  }
-  return true;
 }
 
 }  // namespace
 
-bool store_space(Connection* connection, LoadedSpace* loaded, Failure* failure) noexcept {
-  StoredSpace* stored = &loaded->stored;
-  const ShardSpace& space = loaded->space;
-  stored->lease_ms = space.lease_ms;
-  stored->revoke_ms = space.revoke_ms;
-  stored->incarnation = space.incarnation;
-  stored->revision = space.revision;
-  stored->due_ms = loaded->is_settled ? next_due_ms(space, loaded->now_ms) : loaded->now_ms;
-  if (!store_executors(connection, *loaded, failure) ||
-      !store_shards(connection, *loaded, failure)) {
-    return false;
+LoadedSpace load_space(Call& call, const SealKey& seal_key, std::string_view name, Arena& memory) {
+  const BootId here = read_boot_id(call);
+  LoadedSpace loaded;
+  loaded.seal_key = seal_key;
+  loaded.stored = read_space(call, seal_key, name);
+  if (!call.ok()) {
+    return loaded;
   }
-  FENCE_FAILPOINT("shards.stored");
-  return remove_gone(connection, *loaded, failure) &&
-         write_space(connection, Sql::update_space, loaded->seal_key, *stored, failure);
-}
-
-bool insert_space(Connection* connection, const SealKey& seal_key, const StoredSpace& space,
-                  int64_t now_ms, Failure* failure) noexcept {
-  if (!write_space(connection, Sql::insert_space, seal_key, space, failure)) {
-    return false;
-  }
-  for (int64_t i = 0; i < space.shards; ++i) {
-    StoredShard shard;
-    shard.shard = i;
-    shard.since_ms = now_ms;
-    if (!write_shard(connection, Sql::insert_shard, seal_key, space.name, shard, failure)) {
-      return false;
+  ShardSpace& space = loaded.space;
+  space.lease_ms = loaded.stored.lease_ms;
+  space.revoke_ms = loaded.stored.revoke_ms;
+  space.incarnation = loaded.stored.incarnation;
+  space.revision = loaded.stored.revision;
+  load_executors(call, loaded, memory);
+  load_shards(call, loaded, memory);
+  loaded.now_ms = boot_ms();
+  if (call.ok() && loaded.stored.boot != here) {
+    loaded.stored.boot = here;
+    if (!runs_on_this_clock(space, loaded.now_ms)) {
+      restart_clock(loaded.now_ms, &space);
     }
   }
-  return true;
+  return loaded;
+}
+
+void store_space(Call& call, LoadedSpace& loaded) {
+  if (!call.ok()) {
+    return;
+  }
+  StoredSpace& stored = loaded.stored;
+  const ShardSpace& space = loaded.space;
+  stored.lease_ms = space.lease_ms;
+  stored.revoke_ms = space.revoke_ms;
+  stored.incarnation = space.incarnation;
+  stored.revision = space.revision;
+  stored.due_ms = loaded.is_settled ? next_due_ms(space, loaded.now_ms) : loaded.now_ms;
+  store_executors(call, loaded);
+  store_shards(call, loaded);
+  if (call.ok()) {
+    FENCE_FAILPOINT("shards.stored");
+  }
+  remove_gone_executors(call, loaded);
+  write_space(call, Sql::update_space, loaded.seal_key, stored);
+}
+
+void insert_space(Call& call, const SealKey& seal_key, const StoredSpace& space, int64_t now_ms) {
+  write_space(call, Sql::insert_space, seal_key, space);
+  StoredShard row;
+  row.since_ms = now_ms;
+  for (row.shard = 0; row.shard < space.shards && call.ok(); ++row.shard) {
+    write_shard(call, Sql::insert_shard, seal_key, space.name, row);
+  }
 }
 
 }  // namespace fence

@@ -1,105 +1,13 @@
 #include "sqlite_ext/state/content.h"
 
-#include "core/base/layer.h"
 #include "core/base/number.h"
 #include "core/lease/sweep.h"
-#include "sqlite_ext/base/row.h"
-#include "sqlite_ext/engine/clock.h"
-#include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/file_format.h"
+#include "sqlite_ext/engine/query.h"
 #include "sqlite_ext/state/handover_store.h"
 #include "sqlite_ext/state/history_store.h"
 #include "sqlite_ext/state/lease_store.h"
 
 namespace fence {
-
-namespace {
-
-bool remove_entry(Connection* connection, const LogName& name, int64_t idx,
-                  Failure* failure) noexcept {
-  Row row;
-  row.kind = "entry gone";
-  row.add(text_field(name.ns));
-  row.add(text_field(name.key));
-  row.add(integer_field(idx));
-  return write_row(connection, Sql::delete_entry, row, failure);
-}
-
-void bind_key(const Use& use, const LogName& name) noexcept {
-  if (use.ready()) {
-    bind_field(use.get(), 1, text_field(name.ns));
-    bind_field(use.get(), 2, text_field(name.key));
-  }
-}
-
-// Whether a walk over rows came to its end.
-bool walked(Connection* connection, const Use& use, Failure* failure) noexcept {
-  if (use.rc() != SQLITE_OK) {
-    refuse_unreadable(connection, use.rc(), failure);
-  }
-  return use.rc() == SQLITE_OK;
-}
-
-bool remove_values(Connection* connection, const LogName& name, Failure* failure) noexcept {
-  Use use(connection, Sql::value_names);
-  bind_key(use, name);
-  while (use.step()) {
-    std::string_view value_name;
-    if (!read_text(use.get(), 0, &value_name)) {
-      failure->refuse(reasons::corrupt_record);
-      return false;
-    }
-    if (!delete_value_row(connection, name, value_name, failure)) {
-      return false;
-    }
-  }
-  return walked(connection, use, failure);
-}
-
-}  // namespace
-
-bool remove_entries(Connection* connection, const LogName& name, int64_t through, int64_t* removed,
-                    Failure* failure) noexcept {
-  *removed = 0;
-  // Deleting a row that a walk has passed does not disturb it.
-  Use use(connection, Sql::idxs);
-  bind_key(use, name);
-  if (use.ready()) {
-    bind_field(use.get(), 3, integer_field(through));
-  }
-  for (; use.step(); ++*removed) {
-    int64_t idx = 0;
-    if (!read_integer(use.get(), 0, &idx)) {
-      failure->refuse(reasons::corrupt_entry);
-      return false;
-    }
-    if (!remove_entry(connection, name, idx, failure)) {
-      return false;
-    }
-  }
-  return walked(connection, use, failure);
-}
-
-bool end_life(Connection* connection, const LogName& name, const Maybe<Seal>& published,
-              LogState* log, int64_t* removed, Failure* failure) noexcept {
-  const WriterHash deleter = log->record.writer;
-  begin_life(log);
-  log->record.writer = deleter;
-  log->record.deleted_at = now_ms();
-  log->record.published = published;
-  return store_record(connection, name, log, failure) &&
-         remove_entries(connection, name, greatest_number, removed, failure) &&
-         remove_values(connection, name, failure) && drop_key_lease(connection, name, failure);
-}
-
-bool forget_key(Connection* connection, const LogName& name, Failure* failure) noexcept {
-  Row row;
-  row.kind = "record gone";
-  row.add(text_field(name.ns));
-  row.add(text_field(name.key));
-  return write_row(connection, Sql::delete_record, row, failure) &&
-         drop_handover(connection, name, failure) && drop_history(connection, name, failure);
-}
 
 namespace {
 
@@ -109,99 +17,130 @@ const Reason value_seal_broken = {
     Code::guard_broken, "a value of %k was modified outside Fence",
     "run SELECT * FROM fence_verify, and find out what writes to the file without the extension"};
 
-// Columns of Sql::read_value.
-enum Column : int { col_epoch, col_writer, col_value, col_seal };
+// Entries that lie side by side in the file, and so can go by one statement. A statement that
+// changes many pages moves its journal from memory to a file, which would double the bytes written.
+struct Neighbours {
+  static constexpr int64_t most_bytes = 4500;
 
-void bind_names(const Use& use, const LogName& name, std::string_view value_name) noexcept {
-  if (use.ready()) {
-    bind_field(use.get(), 1, text_field(name.ns));
-    bind_field(use.get(), 2, text_field(name.key));
-    bind_field(use.get(), 3, text_field(value_name));
+  int64_t first_idx = 0;
+  int64_t last_idx = 0;
+  int64_t last_rowid = 0;
+  int64_t bytes = 0;
+  int count = 0;
+
+  bool has_room_for(int64_t rowid, int64_t size) const {
+    return rowid > last_rowid && rowid - 1 == last_rowid && bytes + size <= most_bytes;
+  }
+};
+
+void remove_neighbours(Call& call, const LogName& name, const Neighbours& group) {
+  if (group.count == 1) {
+    write_row(call, Sql::delete_entry, "entry gone", {name.ns, name.key, group.first_idx});
+  } else if (group.count > 1) {
+    delete_range(call, Sql::delete_entries, "entry gone", name, group.first_idx, group.last_idx,
+                 group.count);
   }
 }
 
-bool write_value(Connection* connection, Sql sql, const LogName& name, std::string_view value_name,
-                 const StoredValue& value, const Field& seal, Failure* failure) noexcept {
-  Row row;
-  row.kind = "value";
-  row.add(text_field(name.ns));
-  row.add(text_field(name.key));
-  row.add(text_field(value_name));
-  row.add(integer_field(value.epoch));
-  row.add(blob_field(value.writer.bytes, sizeof value.writer.bytes));
-  row.add(blob_field(value.value.data(), value.value.size()));
-  row.add(seal);
-  return write_row(connection, sql, row, failure);
+void delete_value_row(Call& call, const LogName& name, std::string_view value_name) {
+  write_row(call, Sql::delete_value, "value gone", {name.ns, name.key, value_name});
+}
+
+void remove_values(Call& call, const LogName& name) {
+  for (Query rows(call, Sql::value_names, {name.ns, name.key}); rows.next();) {
+    std::string_view value_name;
+    call.require(read_column(rows, 0, value_name), reasons::corrupt_record);
+    delete_value_row(call, name, value_name);
+  }
+}
+
+void write_value(Call& call, Sql sql, const LogName& name, std::string_view value_name,
+                 const StoredValue& value, const Field& seal) {
+  write_row(call, sql, "value",
+            {name.ns, name.key, value_name, value.epoch, value.writer, blob(value.value), seal});
 }
 
 }  // namespace
 
-bool read_value(Connection* connection, const LogName& name, const SealKey& seal_key,
-                std::string_view value_name, std::string_view wanted, FoundValue* found,
-                Failure* failure) noexcept {
-  Use use(connection, Sql::read_value);
-  bind_names(use, name, value_name);
-  if (!use.step()) {
-    if (use.rc() != SQLITE_OK) {
-      refuse_unreadable(connection, use.rc(), failure);
+int64_t remove_entries(Call& call, const LogName& name, int64_t through) {
+  // Besides its payload, a row has the names, the writer, the seal and a few numbers.
+  const auto size_without_payload = static_cast<int64_t>(name.ns.size() + name.key.size()) + 48;
+  int64_t removed = 0;
+  Neighbours group;
+  // Deleting rows that a query has passed does not disturb it.
+  for (Query rows(call, Sql::entry_sizes, {name.ns, name.key, through}); rows.next(); ++removed) {
+    int64_t idx = 0;
+    int64_t rowid = 0;
+    call.require(read_columns(rows, 0, idx, rowid), reasons::corrupt_entry);
+    const int64_t size = size_without_payload + rows.integer(2);
+    if (group.count == 0 || !group.has_room_for(rowid, size)) {
+      remove_neighbours(call, name, group);
+      group = {.first_idx = idx};
     }
-    return use.rc() == SQLITE_OK;
+    group.last_idx = idx;
+    group.last_rowid = rowid;
+    group.bytes += size;
+    ++group.count;
+  }
+  remove_neighbours(call, name, group);
+  return removed;
+}
+
+int64_t end_life(Call& call, const LogName& name, const Maybe<Seal>& published, LogState& log) {
+  const WriterHash deleter = log.record.writer;
+  begin_life(log);
+  log.record.writer = deleter;
+  log.record.deleted_at = now_ms();
+  log.record.published = published;
+  store_record(call, name, log);
+  const int64_t removed = remove_entries(call, name, greatest_number);
+  remove_values(call, name);
+  drop_key_lease(call, name);
+  return removed;
+}
+
+void forget_key(Call& call, const LogName& name) {
+  write_row(call, Sql::delete_record, "record gone", {name.ns, name.key});
+  drop_handover(call, name);
+  drop_history(call, name);
+}
+
+FoundValue read_value(Call& call, const LogName& name, const SealKey& seal_key,
+                      std::string_view value_name, std::string_view wanted) {
+  Query row(call, Sql::read_value, {name.ns, name.key, value_name});
+  if (!row.next()) {
+    return {};
   }
   StoredValue stored;
   Seal seal{};
-  if (!read_integer(use.get(), col_epoch, &stored.epoch) || stored.epoch < unfenced_epoch ||
-      !read_16_bytes(use.get(), col_writer, stored.writer.bytes) ||
-      !read_blob(use.get(), col_value, &stored.value) ||
-      !read_16_bytes(use.get(), col_seal, seal.bytes)) {
-    failure->refuse(corrupt_value);
-    return false;
-  }
-  if (layer(Layer::record_seal) &&
-      seal != seal_value(seal_key, name.ns, name.key, value_name, stored)) {
-    failure->refuse(value_seal_broken);
-    return false;
-  }
-  *found = {true, stored.epoch, stored.value == wanted, integer_in(stored.value)};
-  return true;
+  const bool is_whole =
+      read_columns(row, 0, stored.epoch, stored.writer, AsBlob{stored.value}, seal);
+  call.require(is_whole && stored.epoch >= unfenced_epoch, corrupt_value);
+  call.require(is_sealed(seal, seal_value(seal_key, name.ns, name.key, value_name, stored)),
+               value_seal_broken);
+  return {true, stored.epoch, stored.value == wanted, integer_in(stored.value)};
 }
 
-bool find_data_value(Connection* connection, const LogName& name, const Sweep& sweep, bool* found,
-                     Failure* failure) noexcept {
-  Use use(connection, Sql::value_names);
-  bind_key(use, name);
-  while (!*found && use.step()) {
+bool has_data_value(Call& call, const LogName& name, const Sweep& sweep) {
+  for (Query rows(call, Sql::value_names, {name.ns, name.key}); rows.next();) {
     std::string_view value_name;
-    *found = !read_text(use.get(), 0, &value_name) || sweep.is_data(value_name);
+    if (!read_column(rows, 0, value_name) || sweep.is_data(value_name)) {
+      return true;
+    }
   }
-  return walked(connection, use, failure);
+  return false;
 }
 
-bool store_value(Connection* connection, const LogName& name, const SealKey& seal_key,
-                 std::string_view value_name, const StoredValue& value, bool taken,
-                 Failure* failure) noexcept {
-  const Seal seal = seal_value(seal_key, name.ns, name.key, value_name, value);
-  return write_value(connection, taken ? Sql::update_value : Sql::insert_value, name, value_name,
-                     value, blob_field(seal.bytes, sizeof seal.bytes), failure);
+void store_value(Call& call, const LogName& name, const SealKey& seal_key,
+                 std::string_view value_name, const StoredValue& value, bool replaces) {
+  write_value(call, replaces ? Sql::update_value : Sql::insert_value, name, value_name, value,
+              seal_value(seal_key, name.ns, name.key, value_name, value));
 }
 
-bool remove_value(Connection* connection, const LogName& name, const Claimant& owner,
-                  std::string_view value_name, Failure* failure) noexcept {
-  StoredValue going;
-  going.epoch = owner.epoch;
-  going.writer = owner.writer;
-  return write_value(connection, Sql::update_value, name, value_name, going, blob_field("", 0),
-                     failure) &&
-         delete_value_row(connection, name, value_name, failure);
-}
-
-bool delete_value_row(Connection* connection, const LogName& name, std::string_view value_name,
-                      Failure* failure) noexcept {
-  Row row;
-  row.kind = "value gone";
-  row.add(text_field(name.ns));
-  row.add(text_field(name.key));
-  row.add(text_field(value_name));
-  return write_row(connection, Sql::delete_value, row, failure);
+void remove_value(Call& call, const OwnerCall& caller, std::string_view value_name) {
+  const StoredValue going{caller.claimant.epoch, caller.claimant.writer, {}};
+  write_value(call, Sql::update_value, caller.name, value_name, going, blob({}));
+  delete_value_row(call, caller.name, value_name);
 }
 
 }  // namespace fence

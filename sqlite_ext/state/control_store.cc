@@ -2,9 +2,7 @@
 
 #include "core/base/layer.h"
 #include "core/state/lineage.h"
-#include "sqlite_ext/base/row.h"
-#include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/file_format.h"
+#include "sqlite_ext/engine/query.h"
 
 namespace fence {
 
@@ -15,100 +13,60 @@ const Reason corrupt_control = {Code::corrupt, "control row of this file is corr
 
 namespace {
 
-// Columns of Sql::read_control.
-enum Column : int { col_id, col_format, col_seal_key, col_generation };
-
-}  // namespace
-
-bool look_at_known_control(Connection* connection, Control* control, Failure* failure) noexcept {
-  Use use(connection, Sql::read_control);
-  if (!use.step()) {
-    refuse_missing_row(connection, use.rc(), failure);
-    return false;
-  }
-  control->format = sqlite3_column_int64(use.get(), col_format);
-  if (!is_known_format(control->format)) {
-    failure->refuse(reasons::unknown_format, control->format);
-    return false;
-  }
-  if (!read_16_bytes(use.get(), col_seal_key, control->seal_key.bytes) ||
-      !read_integer(use.get(), col_generation, &control->generation) || control->generation < 0) {
-    failure->refuse(reasons::corrupt_control);
-    return false;
-  }
-  return true;
-}
-
-bool look_at_control(Connection* connection, Control* control, Failure* failure) noexcept {
-  return look_at_known_control(connection, control, failure) &&
-         check_format(control->format, failure);
-}
-
-bool read_control(Connection* connection, Control* control, Failure* failure) noexcept {
-  return look_at_control(connection, control, failure) &&
-         check_generation(connection, control->generation, failure);
-}
-
-bool check_generation(Connection* connection, int64_t generation, Failure* failure) noexcept {
-  const Reason* reason = judge_generation(generation, connection->min_generation);
-  if (reason == nullptr || !layer(Layer::generation)) {
-    return true;
-  }
-  failure->refuse(*reason, generation);
-  return false;
-}
-
-bool store_control(Connection* connection, const Control& control, bool stored,
-                   Failure* failure) noexcept {
-  Row row;
-  row.kind = "control";
-  row.add(integer_field(1));
-  row.add(integer_field(control.format));
-  row.add(blob_field(control.seal_key.bytes, sizeof control.seal_key.bytes));
-  row.add(integer_field(control.generation));
-  return write_row(connection, stored ? Sql::update_control : Sql::insert_control, row, failure);
-}
-
-namespace {
-
 const Reason corrupt_setting = {Code::corrupt, "stored value of the setting is invalid",
                                 "set it again with fence_config"};
 
 }  // namespace
 
-bool read_stored_setting(Connection* connection, const SettingRule& rule, StoredSetting* stored,
-                         Failure* failure) noexcept {
-  Use use(connection, Sql::read_setting);
-  if (use.ready()) {
-    bind_field(use.get(), 1, text_field(rule.name));
+Control look_at_known_control(Call& call) {
+  Control control;
+  Query row(call, Sql::read_control);
+  if (row.expect_row()) {
+    control.format = row.integer(1);
+    call.require(is_known_format(control.format), reasons::unknown_format, control.format);
+    const bool is_whole = read_columns(row, 2, control.seal_key, control.generation);
+    call.require(is_whole && control.generation >= 0, reasons::corrupt_control);
   }
-  if (use.step()) {
-    stored->there = true;
-    stored->value = sqlite3_column_int64(use.get(), 0);
-    stored->sound = sqlite3_column_type(use.get(), 0) == SQLITE_INTEGER &&
-                    setting_in_range(rule, stored->value);
-    return true;
-  }
-  if (use.rc() != SQLITE_OK) {
-    refuse_unreadable(connection, use.rc(), failure);
-    return false;
-  }
-  return true;
+  return control;
 }
 
-bool read_setting(Connection* connection, std::string_view name, int64_t* value,
-                  Failure* failure) noexcept {
+Control look_at_control(Call& call) {
+  const Control control = look_at_known_control(call);
+  check_format(call, control.format);
+  return control;
+}
+
+Control read_control(Call& call) {
+  const Control control = look_at_control(call);
+  check_generation(call, control.generation);
+  return control;
+}
+
+void check_generation(Call& call, int64_t generation) {
+  if (layer(Layer::generation)) {
+    call.check(judge_generation(generation, call.connection()->min_generation), generation);
+  }
+}
+
+void store_control(Call& call, const Control& control, bool replaces) {
+  write_row(call, replaces ? Sql::update_control : Sql::insert_control, "control",
+            {1, control.format, control.seal_key, control.generation});
+}
+
+StoredSetting read_stored_setting(Call& call, const SettingRule& rule) {
+  Query row(call, Sql::read_setting, {rule.name});
+  if (!row.next()) {
+    return {};
+  }
+  const int64_t value = row.integer(0);
+  return {true, row.type(0) == SQLITE_INTEGER && setting_in_range(rule, value), value};
+}
+
+int64_t read_setting(Call& call, std::string_view name) {
   const SettingRule& rule = *find_setting(name);
-  StoredSetting stored;
-  if (!read_stored_setting(connection, rule, &stored, failure)) {
-    return false;
-  }
-  if (stored.there && !stored.sound) {
-    failure->refuse(corrupt_setting);
-    return false;
-  }
-  *value = stored.there ? stored.value : rule.fallback;
-  return true;
+  const StoredSetting stored = read_stored_setting(call, rule);
+  call.require(!stored.there || stored.sound, corrupt_setting);
+  return stored.sound ? stored.value : rule.fallback;
 }
 
 }  // namespace fence

@@ -1,10 +1,10 @@
-// fence_history_v1: the ended ownerships of each key. The rows have no keyed checksum, because no
-// write depends on them, and a damaged one fails no call.
+// fence_history_v1 has the ended ownerships of each key. The rows have no keyed checksum, because
+// no write depends on them, and a damaged one fails no call.
 #ifndef FENCE_SQLITE_EXT_HISTORY_STORE_H
 #define FENCE_SQLITE_EXT_HISTORY_STORE_H
 
 #include "core/lease/history.h"
-#include "sqlite_ext/engine/arguments.h"
+#include "sqlite_ext/engine/call.h"
 
 namespace fence {
 
@@ -13,20 +13,18 @@ struct Successor {
   std::string_view label;
 };
 
-// These three come before the record changes.
+// Call these three before the record changes.
 
 // Adds a row, and trims the key's history.
-bool add_history(Connection* connection, const LogName& name, const EndedOwnership& ended,
-                 const Successor& next, Failure* failure) noexcept;
+void add_history(Call& call, const LogName& name, const EndedOwnership& ended,
+                 const Successor& next);
 // Keeps a release for the key's next owner.
-bool keep_release(Connection* connection, const LogName& name, const EndedOwnership& ended,
-                  Failure* failure) noexcept;
+void keep_release(Call& call, const LogName& name, const EndedOwnership& ended);
 // Adds the kept release as a row if it left the record as it is, and otherwise discards it.
-bool add_kept_release(Connection* connection, const LogName& name, const Record& record,
-                      const Successor& next, Failure* failure) noexcept;
+void add_kept_release(Call& call, const LogName& name, const Record& record, const Successor& next);
 
-// After the record has been removed.
-bool drop_history(Connection* connection, const LogName& name, Failure* failure) noexcept;
+// Call this after the record has been removed.
+void drop_history(Call& call, const LogName& name);
 
 }  // namespace fence
 

@@ -1,4 +1,4 @@
-// fence_lease_v1: the newest lease of each key.
+// fence_lease_v1 has the newest lease of each key.
 #ifndef FENCE_SQLITE_EXT_LEASE_STORE_H
 #define FENCE_SQLITE_EXT_LEASE_STORE_H
 
@@ -7,22 +7,21 @@
 
 namespace fence {
 
-// *lease is unknown if the key has no row. ZF019 if the lease of the current epoch is damaged.
-bool read_key_lease(Connection* connection, const LogName& name, const LogState& log,
-                    Maybe<KeyLease>* lease, Failure* failure) noexcept;
+// It is unknown if the key has no row. It fails with ZF019 if the lease of the current epoch is
+// damaged.
+Maybe<KeyLease> read_key_lease(Call& call, const LogName& name, const LogState& log);
 
-bool store_key_lease(Connection* connection, const LogName& name, const SealKey& seal_key,
-                     const KeyLease& lease, bool replaces, Failure* failure) noexcept;
+void store_key_lease(Call& call, const LogName& name, const SealKey& seal_key,
+                     const KeyLease& lease, bool replaces);
 
 // Deletes the row, if there is one, of a key that has lost its owner: fence_leases reads all rows.
-bool drop_key_lease(Connection* connection, const LogName& name, Failure* failure) noexcept;
+void drop_key_lease(Call& call, const LogName& name);
 
 // Reads the clock of leases as LeaseState does, beside which it is defined.
-bool read_lease_clock(Connection* connection, LeaseClock* clock, Failure* failure) noexcept;
+LeaseClock read_lease_clock(Call& call);
 
-// From the columns of Sql::read_lease. Returns whether the row is sound.
-bool take_key_lease(sqlite3_stmt* row, const SealKey& seal_key, const LogName& name,
-                    KeyLease* lease) noexcept;
+// Takes the columns of Sql::read_lease, and returns whether the row is sound.
+bool take_key_lease(const Row& row, const SealKey& seal_key, const LogName& name, KeyLease& lease);
 
 }  // namespace fence
 

@@ -1,9 +1,10 @@
 #include "sqlite_ext/state/log_store.h"
 
+#include <algorithm>
+#include <array>
+
 #include "core/base/layer.h"
-#include "sqlite_ext/base/row.h"
-#include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/file_format.h"
+#include "sqlite_ext/engine/query.h"
 #include "sqlite_ext/state/control_store.h"
 
 namespace fence {
@@ -32,88 +33,45 @@ const Reason foreign_entry = {
 
 namespace {
 
-// Columns of Sql::read_record, behind those of the namespace.
-enum Column : int {
-  col_epoch = namespace_columns,
-  col_writer,
-  col_deleted_at,
-  col_tail,
-  col_tail_seal,
-  col_trimmed,
-  col_trim_seal,
-  col_late_sum,
-  col_reset_last,
-  col_published,
-  col_seal,
-  col_last_idx,
-  col_last_epoch,
-  col_last_seal,
-  col_may_add_history,  // only of Sql::read_claimed
-};
+// A row of Sql::read_record has the namespace, the record with its seal, and the newest entry.
+constexpr int first_of_record = namespace_columns;
+constexpr int first_of_entry = first_of_record + 11;
+constexpr int col_may_add_history = first_of_entry + 3;  // Only Sql::read_claimed has it.
 
-// A column that may be NULL.
-template <typename Value, typename Read>
-bool read_maybe(sqlite3_stmt* row, int column, Maybe<Value>* maybe, Read read) noexcept {
-  if (sqlite3_column_type(row, column) == SQLITE_NULL) {
-    return true;
+// Returns the record's seal.
+Seal take_record(Call& call, const Row& row, LogState& log) {
+  Seal seal{};
+  StoredRecord& record = log.record;
+  log.stored = !row.is_null(first_of_record);
+  if (!log.stored) {
+    return seal;
   }
-  Value value{};
-  if (!read(&value)) {
-    return false;
-  }
-  *maybe = value;
-  return true;
+  const bool is_whole =
+      read_columns(row, first_of_record, record.epoch, record.writer, record.deleted_at,
+                   record.tail, record.tail_seal, record.trimmed, record.trim_seal, record.late_sum,
+                   record.reset_last, record.published, seal);
+  const bool is_possible = record.epoch >= (is_nobody(record.writer) ? -1 : 0) &&
+                           record.tail >= -1 && record.trimmed >= -1 && record.reset_last >= -1;
+  call.require(is_whole && is_possible, reasons::corrupt_record);
+  log.end.trimmed = record.trimmed;
+  log.last_seal = record.trim_seal;
+  return seal;
 }
 
-bool read_stored_record(sqlite3_stmt* row, StoredRecord* record, Seal* seal) noexcept {
-  const auto mark = [&](int column, int64_t* value) {
-    return read_integer(row, column, value) && *value >= -1;
-  };
-  return mark(col_epoch, &record->epoch) && read_16_bytes(row, col_writer, record->writer.bytes) &&
-         (record->epoch >= 0 || is_nobody(record->writer)) &&
-         read_maybe(row, col_deleted_at, &record->deleted_at,
-                    [&](int64_t* at) { return read_integer(row, col_deleted_at, at); }) &&
-         mark(col_tail, &record->tail) &&
-         read_16_bytes(row, col_tail_seal, record->tail_seal.bytes) &&
-         mark(col_trimmed, &record->trimmed) &&
-         read_16_bytes(row, col_trim_seal, record->trim_seal.bytes) &&
-         read_16_bytes(row, col_late_sum, record->late_sum.bytes) &&
-         mark(col_reset_last, &record->reset_last) &&
-         read_maybe(row, col_published, &record->published,
-                    [&](Seal* sum) { return read_16_bytes(row, col_published, sum->bytes); }) &&
-         read_16_bytes(row, col_seal, seal->bytes);
-}
-
-// The record and its seal, if there is one. Returns the fault, or nullptr.
-const Reason* take_record(sqlite3_stmt* row, LogState* log, Seal* seal) noexcept {
-  if (sqlite3_column_type(row, col_epoch) == SQLITE_NULL) {
-    return nullptr;
+// Returns the newest entry's epoch.
+int64_t take_last_entry(Call& call, const Row& row, LogState& log) {
+  int64_t epoch = unfenced_epoch;
+  if (!row.is_null(first_of_entry)) {
+    const bool is_whole = read_columns(row, first_of_entry, log.end.last, epoch, log.last_seal);
+    call.require(is_whole && log.end.last >= 0 && epoch >= -1, reasons::corrupt_entry);
   }
-  if (!read_stored_record(row, &log->record, seal)) {
-    return &reasons::corrupt_record;
-  }
-  log->stored = true;
-  log->end.trimmed = log->record.trimmed;
-  log->last_seal = log->record.trim_seal;
-  return nullptr;
-}
-
-// The newest entry, if there is one.
-const Reason* take_last_entry(sqlite3_stmt* row, LogState* log, int64_t* epoch) noexcept {
-  if (sqlite3_column_type(row, col_last_idx) == SQLITE_NULL) {
-    return nullptr;
-  }
-  const bool sound = read_integer(row, col_last_idx, &log->end.last) && log->end.last >= 0 &&
-                     read_integer(row, col_last_epoch, epoch) && *epoch >= -1 &&
-                     read_16_bytes(row, col_last_seal, log->last_seal.bytes);
-  return sound ? nullptr : &reasons::corrupt_entry;
+  return epoch;
 }
 
 // What is wrong with the newest entry of a key that lives?
-const Reason* compare_tail(const LogState& log, int64_t last_epoch) noexcept {
+const Reason* compare_tail(const LogState& log, int64_t last_epoch) {
   const StoredRecord& record = log.record;
-  // A claim notes the entry that is the newest then: what comes after is its owner's,
-  // or an unfenced one.
+  // A claim notes the entry that is the newest then, so a later one is its owner's or unfenced.
   const bool owners = last_epoch == record.epoch && !is_nobody(record.writer);
   if (log.end.last > record.tail && !owners && last_epoch != unfenced_epoch) {
     return &reasons::foreign_entry;
@@ -123,15 +81,15 @@ const Reason* compare_tail(const LogState& log, int64_t last_epoch) noexcept {
   return record.tail > record.trimmed && changed ? &reasons::tail_gone : nullptr;
 }
 
-// Does what was read fit together? Only asked of values that can be: ZF019 comes
-// before ZF020, but a record that is not Fence's own says nothing about entries.
+// Does what was read fit together? ZF019 comes before ZF020, except that a record which is not
+// Fence's own says nothing about the entries.
 const Reason* compare_marks(const LogName& name, const LogState& log, const Seal& seal,
-                            int64_t last_epoch) noexcept {
+                            int64_t last_epoch) {
   if (!log.stored) {
     return log.end.last >= 0 && layer(Layer::tail_seal) ? &reasons::record_gone : nullptr;
   }
   const StoredRecord& record = log.record;
-  if (layer(Layer::record_seal) && seal != seal_record(log.seal_key, name.ns, name.key, record)) {
+  if (!is_sealed(seal, seal_record(log.seal_key, name.ns, name.key, record))) {
     return &reasons::record_seal_broken;
   }
   // Where the epoch was lowered, older entries may be of a higher one.
@@ -147,243 +105,143 @@ const Reason* compare_marks(const LogName& name, const LogState& log, const Seal
   return compare_tail(log, last_epoch);
 }
 
-// Decides about the mode between what is read of the namespace and of the key: ZF012
-// comes before ZF019 and ZF020.
-const Reason* take_log(sqlite3_stmt* row, const OwnerCall& call, ModeRule rule,
-                       LogState* log) noexcept {
-  const Reason* fault = judge_mode_of(call, rule, log->rule.mode);
-  Seal seal{};
-  int64_t last_epoch = unfenced_epoch;
-  if (fault == nullptr) {
-    fault = take_record(row, log, &seal);
+// The mode is checked before the key is read, because ZF012 comes before ZF019 and ZF020.
+LogState read_by(Call& call, Sql sql, const OwnerCall& caller, ModeRule rule) {
+  LogState log;
+  Query row(call, sql, {caller.name.ns, caller.name.key});
+  if (!row.expect_row()) {
+    return log;
   }
-  if (fault == nullptr) {
-    fault = take_last_entry(row, log, &last_epoch);
-  }
-  return fault == nullptr ? compare_marks(call.name, *log, seal, last_epoch) : fault;
+  const NamespaceState around = take_namespace(call, row, caller.name.ns);
+  log.seal_key = around.seal_key;
+  log.generation = around.generation;
+  log.rule = around.rule;
+  log.space.bind(around.space.name());
+  call.check(judge_mode_of(caller, rule, log.rule.mode));
+  const Seal seal = take_record(call, row, log);
+  const int64_t last_epoch = take_last_entry(call, row, log);
+  call.check(compare_marks(caller.name, log, seal, last_epoch));
+  check_generation(call, log.generation);
+  log.may_add_history = sql != Sql::read_claimed || row.is_true(col_may_add_history);
+  return log;
 }
 
-// seal: comes as that of the entry before, and becomes this one's. The row borrows it.
-void make_entry(const SealKey& seal_key, const LogName& name, const Claimant& owner,
-                const NewEntry& given, bool late, Seal* seal, Row* row) noexcept {
+static_assert(entry_group == 4 * 4 * 4, "the rows of Sql::insert_entries");
+using EntryRow = std::array<Field, 8>;
+constexpr unsigned idx_payload_seal = 1U << 2 | 1U << 5 | 1U << 7;  // These vary in a group.
+
+// The seal comes as that of the entry before, and becomes this one's. The row borrows it.
+EntryRow seal_row(const SealKey& seal_key, const OwnerCall& caller, const NewEntry& given,
+                  bool late, Seal& seal) {
+  const LogName& name = caller.name;
+  const Claimant& owner = caller.claimant;
   Entry entry;
   entry.idx = given.idx;
   entry.epoch = owner.epoch;
   entry.writer = owner.writer;
   entry.payload = given.payload;
   entry.late = late;
-  *seal = seal_entry(seal_key, *seal, name.ns, name.key, entry);
-  row->kind = "entry";
-  row->add(text_field(name.ns));
-  row->add(text_field(name.key));
-  row->add(integer_field(entry.idx));
-  row->add(integer_field(entry.epoch));
-  row->add(blob_field(owner.writer.bytes, sizeof owner.writer.bytes));
-  row->add(blob_field(entry.payload.data(), entry.payload.size()));
-  row->add(integer_field(late ? 1 : 0));
-  row->add(blob_field(seal->bytes, sizeof seal->bytes));
-}
-
-// Among the fields of that row.
-constexpr unsigned idx_payload_seal = 1U << 2 | 1U << 5 | 1U << 7;
-
-bool find_log(Use* use, const LogName& name) noexcept {
-  if (use->ready()) {
-    bind_field(use->get(), 1, text_field(name.ns));
-    bind_field(use->get(), 2, text_field(name.key));
-  }
-  return use->step();
-}
-
-bool take_row(Connection* connection, sqlite3_stmt* row, const OwnerCall& call, ModeRule rule,
-              LogState* log, Failure* failure) noexcept {
-  NamespaceState around;
-  if (!take_namespace(row, call.name.ns, &around, failure)) {
-    return false;
-  }
-  log->seal_key = around.seal_key;
-  log->generation = around.generation;
-  log->rule = around.rule;
-  if (around.space.bound()) {
-    log->space = around.space;
-  }
-  const Reason* fault = take_log(row, call, rule, log);
-  if (fault != nullptr) {
-    failure->refuse(*fault);
-    return false;
-  }
-  return check_generation(connection, around.generation, failure);
+  seal = seal_entry(seal_key, seal, name.ns, name.key, entry);
+  return {name.ns, name.key, given.idx, owner.epoch, owner.writer, blob(given.payload), late, seal};
 }
 
 }  // namespace
 
-bool read_log(Connection* connection, const OwnerCall& call, ModeRule rule, LogState* log,
-              Failure* failure) noexcept {
-  Use use(connection, Sql::read_record);
-  if (!find_log(&use, call.name)) {
-    refuse_missing_row(connection, use.rc(), failure);
-    return false;
-  }
-  return take_row(connection, use.get(), call, rule, log, failure);
+LogState read_log(Call& call, const OwnerCall& caller, ModeRule rule) {
+  return read_by(call, Sql::read_record, caller, rule);
 }
 
-bool read_claimed_log(Connection* connection, const OwnerCall& call, LogState* log,
-                      Failure* failure) noexcept {
-  Use use(connection, Sql::read_claimed);
-  if (!find_log(&use, call.name)) {
-    refuse_missing_row(connection, use.rc(), failure);
-    return false;
-  }
-  log->may_add_history = sqlite3_column_int(use.get(), col_may_add_history) != 0;
-  return take_row(connection, use.get(), call, judge_owner_mode, log, failure);
+LogState read_claimed_log(Call& call, const OwnerCall& caller) {
+  return read_by(call, Sql::read_claimed, caller, judge_owner_mode);
 }
 
-bool recall_log(Connection* connection, const OwnerCall& call, LogState* log,
-                Failure* failure) noexcept {
-  const LogState* known = connection->transaction.logs.find(connection, call.name);
-  if (known == nullptr || judge_mode_of(call, judge_mode, known->rule.mode) != nullptr) {
-    return read_log(connection, call, judge_mode, log, failure);
+Place read_place(Call& call, const LogName& name, int64_t idx, std::string_view payload) {
+  Place place;
+  Query row(call, Sql::read_place, {name.ns, name.key, idx});
+  place.taken = row.next();
+  if (place.taken) {
+    std::string_view stored;
+    const bool is_whole = read_columns(row, 0, place.epoch, AsBlob{stored}, place.writer);
+    call.require(is_whole && place.epoch >= -1, reasons::corrupt_entry);
+    place.same_bytes = stored == payload;
   }
-  *log = *known;
-  return check_generation(connection, log->generation, failure);
+  return place;
 }
 
-bool read_place(Connection* connection, const LogName& name, int64_t idx, std::string_view payload,
-                Place* place, Failure* failure) noexcept {
-  *place = Place();
-  Use use(connection, Sql::read_place);
-  if (use.ready()) {
-    bind_field(use.get(), 1, text_field(name.ns));
-    bind_field(use.get(), 2, text_field(name.key));
-    bind_field(use.get(), 3, integer_field(idx));
-  }
-  if (!use.step()) {
-    if (use.rc() != SQLITE_OK) {
-      refuse_unreadable(connection, use.rc(), failure);
-      return false;
-    }
-    return true;
-  }
-  place->taken = true;
-  std::string_view stored;
-  if (!read_integer(use.get(), 0, &place->epoch) || place->epoch < -1 ||
-      !read_blob(use.get(), 1, &stored) || !read_16_bytes(use.get(), 2, place->writer.bytes)) {
-    failure->refuse(reasons::corrupt_entry);
-    return false;
-  }
-  place->same_bytes = stored == payload;
-  return true;
+int64_t read_rowid(Call& call, const LogName& name, int64_t idx) {
+  PlainQuery row(call, Sql::entry_rowid, {name.ns, name.key, idx});
+  return row.expect_row() ? row.integer(0) : 0;
 }
 
-bool read_rowid(Connection* connection, const LogName& name, int64_t idx, int64_t* rowid,
-                Failure* failure) noexcept {
-  Use use(connection, Sql::entry_rowid);
-  if (use.ready()) {
-    bind_field(use.get(), 1, text_field(name.ns));
-    bind_field(use.get(), 2, text_field(name.key));
-    bind_field(use.get(), 3, integer_field(idx));
-  }
-  if (!use.step()) {
-    failure->pass_on(connection->db, use.rc());
-    return false;
-  }
-  *rowid = sqlite3_column_int64(use.get(), 0);
-  return true;
-}
-
-bool insert_entry(Connection* connection, const LogName& name, const Claimant& owner, int64_t idx,
-                  std::string_view payload, LogState* log, Failure* failure) noexcept {
-  const bool late = idx < log->end.last;
-  Seal seal = late ? Seal{} : log->last_seal;
-  Row row;
-  make_entry(log->seal_key, name, owner, {idx, payload}, late, &seal, &row);
-  if (!write_row(connection, Sql::insert_entry, row, failure)) {
-    return false;
-  }
+void insert_entry(Call& call, const OwnerCall& caller, const NewEntry& entry, LogState& log) {
+  const bool late = entry.idx < log.end.last;
+  Seal seal = late ? Seal{} : log.last_seal;
+  write_rows(call, Sql::insert_entry, "entry", seal_row(log.seal_key, caller, entry, late, seal), 1,
+             0);
   if (late) {
-    log->record.late_sum = add_seals(log->record.late_sum, seal);
+    log.record.late_sum = add_seals(log.record.late_sum, seal);
   } else {
-    log->end.last = idx;
-    log->last_seal = seal;
+    log.end.last = entry.idx;
+    log.last_seal = seal;
   }
-  return true;
 }
 
-bool insert_entries(Connection* connection, const OwnerCall& call, const NewEntry* entries,
-                    LogState* log, Failure* failure) noexcept {
+void insert_entries(Call& call, const OwnerCall& caller, std::span<const NewEntry> entries,
+                    LogState& log) {
+  // The call's own memory would grow with each group of a large batch.
+  Arena memory;
+  constexpr size_t count = entry_group * std::tuple_size_v<EntryRow>;
+  Field* fields = memory.make<Field>(count);
+  if (fields == nullptr) {
+    return call.require_memory(false);
+  }
   Seal seals[entry_group];
-  Arena arena;
-  Row* rows = arena.make<Row>(entry_group);
-  if (rows == nullptr) {
-    failure->out_of_memory();
-    return false;
-  }
+  Field* next = fields;
   for (int i = 0; i < entry_group; ++i) {
-    seals[i] = i == 0 ? log->last_seal : seals[i - 1];
-    make_entry(log->seal_key, call.name, call.claimant, entries[i], false, &seals[i], &rows[i]);
+    seals[i] = log.last_seal;
+    const EntryRow row = seal_row(log.seal_key, caller, entries[i], false, seals[i]);
+    next = std::copy(row.begin(), row.end(), next);
+    log.last_seal = seals[i];
   }
-  if (!write_rows(connection, Sql::insert_entries, rows, entry_group, idx_payload_seal, failure)) {
-    return false;
-  }
-  log->end.last = entries[entry_group - 1].idx;
-  log->last_seal = seals[entry_group - 1];
-  return true;
+  write_rows(call, Sql::insert_entries, "entry", {fields, count}, entry_group, idx_payload_seal);
+  log.end.last = entries[entry_group - 1].idx;
 }
 
-bool store_record(Connection* connection, const LogName& name, LogState* log,
-                  Failure* failure) noexcept {
-  const StoredRecord& record = log->record;
-  const Seal seal = seal_record(log->seal_key, name.ns, name.key, record);
-  Row row;
-  row.kind = "record";
-  row.add(text_field(name.ns));
-  row.add(text_field(name.key));
-  row.add(integer_field(record.epoch));
-  row.add(blob_field(record.writer.bytes, sizeof record.writer.bytes));
-  row.add(record.deleted_at.known ? integer_field(record.deleted_at.value) : Field());
-  row.add(integer_field(record.tail));
-  row.add(blob_field(record.tail_seal.bytes, sizeof record.tail_seal.bytes));
-  row.add(integer_field(record.trimmed));
-  row.add(blob_field(record.trim_seal.bytes, sizeof record.trim_seal.bytes));
-  row.add(blob_field(record.late_sum.bytes, sizeof record.late_sum.bytes));
-  row.add(integer_field(record.reset_last));
-  row.add(record.published.known ? blob_field(record.published.value.bytes, sizeof(Seal))
-                                 : Field());
-  row.add(blob_field(seal.bytes, sizeof seal.bytes));
-  if (!write_row(connection, log->stored ? Sql::update_record : Sql::insert_record, row, failure)) {
-    return false;
-  }
-  log->stored = true;
-  return true;
+void store_record(Call& call, const LogName& name, LogState& log) {
+  const StoredRecord& record = log.record;
+  write_row(call, log.stored ? Sql::update_record : Sql::insert_record, "record",
+            {name.ns, name.key, record.epoch, record.writer, record.deleted_at, record.tail,
+             record.tail_seal, record.trimmed, record.trim_seal, record.late_sum, record.reset_last,
+             record.published, seal_record(log.seal_key, name.ns, name.key, record)});
+  log.stored = true;
 }
 
-void begin_life(LogState* log) noexcept {
-  const int64_t floor = log->stored ? log->record.epoch : unfenced_epoch;
-  log->record = StoredRecord();
-  log->record.epoch = floor;
-  log->end = LogEnd();
-  log->last_seal = Seal{};
+void begin_life(LogState& log) {
+  const int64_t floor = log.stored ? log.record.epoch : unfenced_epoch;
+  log.record = StoredRecord();
+  log.record.epoch = floor;
+  log.end = LogEnd();
+  log.last_seal = Seal{};
 }
 
-void set_owner(const Claimant& owner, LogState* log) noexcept {
-  log->record.epoch = owner.epoch;
-  log->record.writer = owner.writer;
+void set_owner(const Claimant& owner, LogState& log) {
+  log.record.epoch = owner.epoch;
+  log.record.writer = owner.writer;
   note_tail(log);
 }
 
-bool take_over(Connection* connection, const OwnerCall& call, LogState* log,
-               Failure* failure) noexcept {
-  if (!log->lives()) {
+void take_over(Call& call, const OwnerCall& caller, LogState& log) {
+  if (!log.lives()) {
     begin_life(log);
   }
-  set_owner(call.claimant, log);
-  return store_record(connection, call.name, log, failure);
+  set_owner(caller.claimant, log);
+  store_record(call, caller.name, log);
 }
 
-void note_tail(LogState* log) noexcept {
-  if (log->end.last >= 0) {
-    log->record.tail = log->end.last;
-    log->record.tail_seal = log->last_seal;
+void note_tail(LogState& log) {
+  if (log.end.last >= 0) {
+    log.record.tail = log.end.last;
+    log.record.tail_seal = log.last_seal;
   }
 }
 

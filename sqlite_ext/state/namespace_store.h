@@ -3,23 +3,19 @@
 #define FENCE_SQLITE_EXT_NAMESPACE_STORE_H
 
 #include "core/base/name.h"
-#include "sqlite_ext/base/arena.h"
 #include "sqlite_ext/base/seal.h"
-#include "sqlite_ext/engine/arguments.h"
-#include "sqlite_ext/engine/failure.h"
+#include "sqlite_ext/engine/sql_call.h"
 
 namespace fence {
 
-struct Connection;
-
-// The shard space that a namespace is bound to; none by default.
+// The shard space that a namespace is bound to. By default there is none.
 class BoundSpace {
  public:
-  bool bound() const noexcept { return size_ > 0; }
-  // Empty where there is none.
-  std::string_view name() const noexcept { return {text_, size_}; }
-  // name: at most longest_name bytes.
-  void bind(std::string_view name) noexcept {
+  bool bound() const { return size_ > 0; }
+  // It is empty if there is none.
+  std::string_view name() const { return {text_, size_}; }
+  // The name has at most longest_name bytes.
+  void bind(std::string_view name) {
     size_ = static_cast<unsigned char>(copy_bytes(name, text_).size());
   }
 
@@ -30,39 +26,30 @@ class BoundSpace {
 
 struct NamespaceState {
   SealKey seal_key;
-  int64_t generation = 0;  // of the file
-  bool stored = false;     // there is a row; else the rule is that of any namespace
+  int64_t generation = 0;  // It is that of the file.
+  bool stored = false;     // Without a row, the rule is the default.
   NamespaceRule rule;
   BoundSpace space;
 };
 
-// The first columns of Sql::read_namespace and of Sql::read_record.
+// Sql::read_namespace and Sql::read_record both begin with so many columns of the namespace.
 constexpr int namespace_columns = 8;
 
-// Takes them from a row: ZF012 for a format that is not ours, ZF019 for values that
-// cannot be, ZF020 for a rule whose seal is broken.
-bool take_namespace(sqlite3_stmt* row, std::string_view ns, NamespaceState* state,
-                    Failure* failure) noexcept;
+// Takes those from a row. It fails with ZF012 for a format that is not ours, with ZF019 for
+// impossible values, and with ZF020 for a rule whose seal is broken.
+NamespaceState take_namespace(Call& call, const Row& row, std::string_view ns);
 
-bool read_namespace(Connection* connection, std::string_view ns, NamespaceState* state,
-                    Failure* failure) noexcept;
+NamespaceState read_namespace(Call& call, std::string_view ns);
 
-// Stores the rule, sealed.
-bool store_namespace(Connection* connection, std::string_view ns, NamespaceState* state,
-                     Failure* failure) noexcept;
+// Stores the rule with its seal, and notes that it is stored.
+void store_namespace(Call& call, std::string_view ns, NamespaceState& state);
 
-// Does the namespace's mode take the call? ZF012.
-bool check_mode(Connection* connection, const OwnerCall& call, ModeRule rule,
-                Failure* failure) noexcept;
+// Fails with ZF012 unless the namespace's mode takes the call.
+void check_mode(Call& call, const OwnerCall& caller, ModeRule rule);
 
-// For calls that are refused in a transaction: ZF010 comes before that, so a writer that
-// is none is looked at first, where the mode wants an epoch.
-bool check_writer(Connection* connection, const OwnerCall& call, Failure* failure) noexcept;
-
-namespace reasons {
-extern const Reason corrupt_namespace;
-extern const Reason namespace_seal_broken;
-}  // namespace reasons
+// For calls that are refused in a transaction. ZF010 comes before that refusal, so an invalid
+// writer is looked at first, if the mode wants an epoch.
+void check_writer(Call& call, const OwnerCall& caller);
 
 }  // namespace fence
 

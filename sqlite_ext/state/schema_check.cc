@@ -1,8 +1,7 @@
 #include "sqlite_ext/state/schema_check.h"
 
-#include "sqlite_ext/base/arena.h"
-#include "sqlite_ext/base/row.h"
-#include "sqlite_ext/engine/connection.h"
+#include <algorithm>
+
 #include "sqlite_ext/engine/file_format.h"
 #include "sqlite_ext/engine/functions.h"
 #include "sqlite_ext/state/schema_rows.h"
@@ -12,98 +11,37 @@ namespace fence {
 
 namespace {
 
-// Views whose names an application is likely to have a table or a view of already: then it keeps
-// that, and does without ours (fence_install makes them IF NOT EXISTS).
-bool is_optional(std::string_view name) noexcept {
-  for (const char* one : {"executors", "shard_assignments", "delegations", "delegation_waiters"}) {
-    if (same_name(name, one)) {
-      return true;
-    }
-  }
-  return false;
-}
-
 constexpr const char* marker_row =
     "SELECT 'table', 'fence', 'fence', 'CREATE VIRTUAL TABLE fence USING fence'";
 
-std::string_view text_of(sqlite3_value* value) noexcept {
-  const auto* text = reinterpret_cast<const char*>(sqlite3_value_text(value));
-  return text == nullptr ? std::string_view()
-                         : std::string_view(text, static_cast<size_t>(sqlite3_value_bytes(value)));
+bool is_among(std::span<const char* const> names, std::string_view name) {
+  return std::ranges::any_of(names, [&](const char* one) { return same_name(one, name); });
 }
 
-// A row of a schema table; what is not text is empty.
-struct SchemaRow {
-  std::string_view type;
-  std::string_view name;
-  std::string_view table;
-  std::string_view sql;
-
-  explicit SchemaRow(sqlite3_stmt* row) noexcept {
-    read_text(row, 0, &type);
-    read_text(row, 1, &name);
-    read_text(row, 2, &table);
-    read_text(row, 3, &sql);
-  }
-
-  Difference differs(Differs how, bool temporary) const noexcept {
-    return {how, temporary, type, name, table, sql};
-  }
-};
-
-}  // namespace
-
-std::string_view OwnObject::text(int column) const noexcept { return text_of(columns[column]); }
-
-bool is_virtual_table(const Difference& difference) noexcept {
-  constexpr std::string_view verb = "CREATE VIRTUAL TABLE";
-  return difference.type == "table" && same_name(beginning_of(difference.sql, verb.size()), verb);
+// An application may well have a table or a view with one of these names. It then keeps that and
+// does without Fence's view, which fence_install creates with IF NOT EXISTS.
+bool is_optional(std::string_view name) {
+  static constexpr const char* views[] = {"executors", "shard_assignments", "delegations",
+                                          "delegation_waiters"};
+  return is_among(views, name);
 }
 
-void put_object(const Difference& difference, TextSink* sink) noexcept {
-  sink->put(difference.type);
-  sink->put(' ');
-  sink->put(difference.temporary ? "temp." : "");
-  sink->put(shortened_name(difference.name));
-  if (difference.type == "trigger" || difference.type == "index") {
-    sink->put(" on ");
-    sink->put(shortened_name(difference.table));
-  }
+// Takes a row of a schema table. A column that is not text is empty.
+Difference object_in(const Row& row) {
+  Difference object;
+  read_column(row, 0, object.type);
+  read_column(row, 1, object.name);
+  read_column(row, 2, object.table);
+  read_column(row, 3, object.sql);
+  return object;
 }
 
-SchemaCheck::~SchemaCheck() {
-  for (int i = 0; i < count_; ++i) {
-    for (sqlite3_value* column : expected_[i].columns) {
-      sqlite3_value_free(column);
-    }
-  }
+std::optional<Difference> differs_if(bool differs, Differs how, Difference object) {
+  object.how = how;
+  return differs ? std::optional(object) : std::nullopt;
 }
 
-bool SchemaCheck::take_model(sqlite3* model, Failure* failure) noexcept {
-  const char* const queries[] = {"SELECT type, name, tbl_name, sql FROM sqlite_master", marker_row};
-  for (const char* query : queries) {
-    sqlite3_stmt* rows = nullptr;
-    int rc = sqlite3_prepare_v2(model, query, -1, &rows, nullptr);
-    while (rc == SQLITE_OK && (rc = sqlite3_step(rows)) == SQLITE_ROW && count_ < most_expected) {
-      rc = SQLITE_OK;
-      OwnObject& one = expected_[count_++];
-      for (int column = 0; column < 4; ++column) {
-        one.columns[column] = sqlite3_value_dup(sqlite3_column_value(rows, column));
-        rc = one.columns[column] == nullptr ? SQLITE_NOMEM : rc;
-      }
-    }
-    sqlite3_finalize(rows);
-    if (rc != SQLITE_DONE) {
-      failure->out_of_memory();
-      return false;
-    }
-  }
-  return true;
-}
-
-namespace {
-
-int make_model(sqlite3* model, int64_t format) noexcept {
+int run_scripts(sqlite3* model, int64_t format) {
   if (format == file_format) {
     return sqlite3_exec(model, scripts::current, nullptr, nullptr, nullptr);
   }
@@ -114,197 +52,217 @@ int make_model(sqlite3* model, int64_t format) noexcept {
   return rc;
 }
 
+// Returns a database in memory with the schema of that format. Close it even after a failure.
+sqlite3* open_model(Call& call, int64_t format) {
+  if (!call.ok()) {
+    return nullptr;
+  }
+  constexpr int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX;
+  sqlite3* model = nullptr;
+  int rc = sqlite3_open_v2(":memory:", &model, flags, nullptr);
+  if (rc == SQLITE_OK) {
+    rc = run_scripts(model, format);
+  }
+  if (rc != SQLITE_OK) {
+    call.pass_on(model, rc);
+  }
+  return model;
+}
+
 }  // namespace
 
-// What the file says it is; where that cannot be, a new one.
-bool SchemaCheck::read_stated_format(int64_t* format, Failure* failure) noexcept {
-  if (!rows_.start(connection_, "SELECT format FROM main.fence_control_v1", {}, failure)) {
-    return false;
-  }
-  if (!rows_.at_row() || !read_integer(rows_.row(), 0, format) || !is_known_format(*format)) {
-    *format = file_format;
-  }
-  return true;
+std::string_view OwnObject::text(int column) const {
+  const auto* data = reinterpret_cast<const char*>(sqlite3_value_text(columns[column]));
+  return {data, data == nullptr ? 0 : static_cast<size_t>(sqlite3_value_bytes(columns[column]))};
 }
 
-bool SchemaCheck::start(Connection* connection, Failure* failure) noexcept {
-  connection_ = connection;
-  int64_t format = file_format;
-  if (!read_stated_format(&format, failure)) {
-    return false;
+bool is_virtual_table(const Difference& difference) {
+  constexpr std::string_view verb = "CREATE VIRTUAL TABLE";
+  return difference.type == "table" && same_name(beginning_of(difference.sql, verb.size()), verb);
+}
+
+void put_object(const Difference& difference, TextSink* sink) {
+  sink->put(difference.type);
+  sink->put(difference.temporary ? " temp." : " ");
+  sink->put(shortened_name(difference.name));
+  if (difference.type == "trigger" || difference.type == "index") {
+    sink->put(" on ");
+    sink->put(shortened_name(difference.table));
   }
-  sqlite3* model = nullptr;
-  int rc =
-      sqlite3_open_v2(":memory:", &model,
-                      SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX, nullptr);
-  rc = rc == SQLITE_OK ? make_model(model, format) : rc;
-  bool taken = false;
-  if (rc != SQLITE_OK) {
-    failure->pass_on(model, rc);
-  } else {
-    taken = take_model(model, failure);
+}
+
+SchemaCheck::~SchemaCheck() {
+  for (const OwnObject& object : objects()) {
+    std::ranges::for_each(object.columns, sqlite3_value_free);
   }
+}
+
+void SchemaCheck::start(Call& call) {
+  sqlite3* model = open_model(call, read_stated_format(call));
+  take_objects(call, model, "SELECT type, name, tbl_name, sql FROM sqlite_master");
+  take_objects(call, model, marker_row);
   sqlite3_close(model);
-  return taken &&
-         begin_phase(Phase::of_main,
-                     "SELECT type, name, tbl_name, sql, rowid FROM main.sqlite_master", failure);
+  begin_phase(call, Phase::of_main,
+              "SELECT type, name, tbl_name, sql, rowid FROM main.sqlite_master");
 }
 
-bool SchemaCheck::begin_phase(Phase phase, const char* sql, Failure* failure) noexcept {
-  phase_ = phase;
-  if (!rows_.start(connection_, sql, {}, failure)) {
-    return false;
+// A file that states no possible format is compared with a new one.
+int64_t SchemaCheck::read_stated_format(Call& call) {
+  rows_.start(call, "SELECT format FROM main.fence_control_v1");
+  int64_t format = 0;
+  const bool is_stated = rows_.at_row() && read_column(rows_, 0, format);
+  return is_stated && is_known_format(format) ? format : file_format;
+}
+
+void SchemaCheck::take_objects(Call& call, sqlite3* model, const char* query) {
+  if (!call.ok()) {
+    return;
   }
+  sqlite3_stmt* rows = nullptr;
+  int rc = sqlite3_prepare_v2(model, query, -1, &rows, nullptr);
+  while (rc == SQLITE_OK && (rc = sqlite3_step(rows)) == SQLITE_ROW &&
+         count_ < std::size(expected_)) {
+    auto& columns = expected_[count_++].columns;
+    for (int column = 0; column < std::ssize(columns); ++column) {
+      columns[column] = sqlite3_value_dup(sqlite3_column_value(rows, column));
+    }
+    rc = std::ranges::count(columns, nullptr) == 0 ? SQLITE_OK : SQLITE_NOMEM;
+  }
+  sqlite3_finalize(rows);
+  call.require_memory(rc == SQLITE_DONE);
+}
+
+void SchemaCheck::begin_phase(Call& call, Phase phase, const char* query) {
+  rows_.start(call, query);
   if (!rows_.readable()) {
-    failure->pass_on(connection_->db, sqlite3_extended_errcode(connection_->db));
+    call.pass_on(sqlite3_extended_errcode(call.db()));
   }
-  return rows_.readable();
+  phase_ = call.ok() ? phase : Phase::done;
 }
 
-VerifyStep SchemaCheck::next(Difference* difference, Failure* failure) noexcept {
+std::optional<Difference> SchemaCheck::next(Call& call) {
   if (phase_ == Phase::of_main) {
-    const VerifyStep step = next_row(false, difference, failure);
-    if (step != VerifyStep::done) {
-      return step;
+    if (const auto found = next_in_rows(call)) {
+      return found;
     }
-    if (!installed()) {
+    if (!installed_) {
       phase_ = Phase::done;
-      return VerifyStep::done;
+      return std::nullopt;
     }
-    if (!begin_phase(Phase::of_temp, "SELECT type, name, tbl_name, sql FROM sqlite_temp_master",
-                     failure)) {
-      return VerifyStep::failed;
-    }
+    begin_phase(call, Phase::of_temp, "SELECT type, name, tbl_name, sql FROM sqlite_temp_master");
   }
   if (phase_ == Phase::of_temp) {
-    const VerifyStep step = next_row(true, difference, failure);
-    if (step != VerifyStep::done) {
-      return step;
+    if (const auto found = next_in_rows(call)) {
+      return found;
     }
     phase_ = Phase::missing;
   }
-  if (phase_ == Phase::missing) {
-    if (next_missing(difference)) {
-      return VerifyStep::found;
-    }
-    phase_ = Phase::marker;
+  if (phase_ == Phase::done || !call.ok()) {
+    return std::nullopt;
   }
-  const bool found = phase_ == Phase::marker && marker_misplaced(difference);
+  if (const auto found = next_missing()) {
+    return found;
+  }
   phase_ = Phase::done;
-  return found ? VerifyStep::found : VerifyStep::done;
+  return judge_marker();
 }
 
-// A row is left when the next one is asked for: a difference borrows its texts.
-VerifyStep SchemaCheck::next_row(bool temporary, Difference* difference,
-                                 Failure* failure) noexcept {
-  bool found = false;
+// A row is left only when the next one is asked for, because a difference borrows its texts.
+std::optional<Difference> SchemaCheck::next_in_rows(Call& call) {
+  std::optional<Difference> found;
   while (!found) {
-    if (row_taken_ && !rows_.advance(failure)) {
-      return VerifyStep::failed;
+    if (row_judged_) {
+      rows_.advance(call);
     }
-    row_taken_ = rows_.at_row();
-    if (!row_taken_) {
-      return VerifyStep::done;
+    row_judged_ = call.ok() && rows_.at_row();
+    if (!row_judged_) {
+      break;
     }
-    found = temporary ? judge_temp(difference) : judge_main(difference);
+    found = phase_ == Phase::of_temp ? judge_temp() : judge_main();
   }
-  return VerifyStep::found;
+  return found;
 }
 
-OwnObject* SchemaCheck::find(std::string_view type, std::string_view name) noexcept {
-  for (int i = 0; i < count_; ++i) {
-    if (expected_[i].type() == type && same_name(expected_[i].name(), name)) {
-      return &expected_[i];
+std::optional<Difference> SchemaCheck::judge_main() {
+  const Difference row = object_in(rows_);
+  if (is_optional(row.name)) {
+    leave_to_application(row.name);
+    return std::nullopt;
+  }
+  OwnObject* expected = find(row.type, row.name);
+  if (expected == nullptr) {
+    return row.type == "table" || row.type == "view"
+               ? differs_if(is_taken_name(row.name), Differs::hides, row)
+               : differs_if(is_own_table(row.table), Differs::foreign, row);
+  }
+  const int64_t rowid = rows_.integer(4);
+  if (row.name == "fence") {
+    marker_at_ = rowid;
+  }
+  if (row.type == "trigger") {
+    last_trigger_at_ = std::max(last_trigger_at_, rowid);
+  }
+  installed_ = true;
+  expected->met = true;
+  expected->same = expected->name() == row.name && expected->table() == row.table &&
+                   SqlWords::same(expected->sql(), row.sql);
+  return differs_if(!expected->same, Differs::changed, row);
+}
+
+std::optional<Difference> SchemaCheck::judge_temp() const {
+  Difference row = object_in(rows_);
+  row.temporary = true;
+  if (row.type == "trigger") {
+    return differs_if(is_own_table(row.table), Differs::foreign, row);
+  }
+  const bool is_own = row.sql == "CREATE VIRTUAL TABLE fence_transaction USING fence_transaction";
+  return differs_if(row.type != "index" && !is_own && is_taken_name(row.name), Differs::hides, row);
+}
+
+std::optional<Difference> SchemaCheck::next_missing() {
+  while (missing_at_ < count_) {
+    if (const OwnObject& object = expected_[missing_at_++]; !object.met) {
+      return Difference{Differs::missing, false, object.type(), object.name(), object.table(), {}};
+    }
+  }
+  return std::nullopt;
+}
+
+std::optional<Difference> SchemaCheck::judge_marker() const {
+  if (marker_at_ == 0 || marker_at_ > last_trigger_at_) {
+    return std::nullopt;
+  }
+  return Difference{Differs::misplaced, false, "table", "fence", "fence", {}};
+}
+
+OwnObject* SchemaCheck::find(std::string_view type, std::string_view name) {
+  for (OwnObject& object : std::span(expected_, count_)) {
+    if (object.type() == type && same_name(object.name(), name)) {
+      return &object;
     }
   }
   return nullptr;
 }
 
-// Whatever it is that has the name: neither missing nor to be made anew.
-void SchemaCheck::leave_to_application(std::string_view name) noexcept {
-  for (int i = 0; i < count_; ++i) {
-    if (same_name(expected_[i].name(), name)) {
-      expected_[i].met = true;
-      expected_[i].same = true;
+// Whatever has that name in the file, Fence's object is not missing and need not be made again.
+void SchemaCheck::leave_to_application(std::string_view name) {
+  for (OwnObject& object : std::span(expected_, count_)) {
+    if (same_name(object.name(), name)) {
+      object.met = true;
+      object.same = true;
     }
   }
 }
 
-bool SchemaCheck::is_table(std::string_view name) const noexcept {
-  if (is_optional(name)) {
-    return false;
-  }
-  for (int i = 0; i < count_; ++i) {
-    if (same_name(expected_[i].table(), name)) {
-      return true;
-    }
-  }
-  return false;
+bool SchemaCheck::is_own_table(std::string_view name) const {
+  const auto stands_on_it = [&](const OwnObject& object) {
+    return same_name(object.table(), name);
+  };
+  return !is_optional(name) && std::ranges::any_of(objects(), stands_on_it);
 }
 
-bool SchemaCheck::is_taken_name(std::string_view name) const noexcept {
-  for (const char* module : module_names) {
-    if (same_name(module, name)) {
-      return true;
-    }
-  }
-  return is_table(name);
-}
-
-bool SchemaCheck::judge_main(Difference* difference) noexcept {
-  const SchemaRow row(rows_.row());
-  const int64_t at = sqlite3_column_int64(rows_.row(), 4);
-  if (is_optional(row.name)) {
-    leave_to_application(row.name);
-    return false;
-  }
-  OwnObject* expected = find(row.type, row.name);
-  if (expected != nullptr) {
-    met_ += expected->met ? 0 : 1;
-    expected->met = true;
-    marker_at_ = row.name == "fence" ? at : marker_at_;
-    last_trigger_at_ = row.type == "trigger" && at > last_trigger_at_ ? at : last_trigger_at_;
-    expected->same = expected->name() == row.name && expected->table() == row.table &&
-                     SqlWords::same(expected->sql(), row.sql);
-    *difference = row.differs(Differs::changed, false);
-    return !expected->same;
-  }
-  const bool is_relation = row.type == "table" || row.type == "view";
-  if (is_relation ? !is_taken_name(row.name) : !is_table(row.table)) {
-    return false;
-  }
-  *difference = row.differs(is_relation ? Differs::hides : Differs::foreign, false);
-  return true;
-}
-
-bool SchemaCheck::judge_temp(Difference* difference) noexcept {
-  const SchemaRow row(rows_.row());
-  if (row.type == "trigger") {
-    *difference = row.differs(Differs::foreign, true);
-    return is_table(row.table);
-  }
-  const bool own = row.sql == "CREATE VIRTUAL TABLE fence_transaction USING fence_transaction";
-  *difference = row.differs(Differs::hides, true);
-  return row.type != "index" && !own && is_taken_name(row.name);
-}
-
-bool SchemaCheck::next_missing(Difference* difference) noexcept {
-  while (missing_at_ < count_) {
-    const OwnObject& one = expected_[missing_at_++];
-    if (!one.met) {
-      *difference = {Differs::missing, false, one.type(), one.name(), one.table(), {}};
-      return true;
-    }
-  }
-  return false;
-}
-
-bool SchemaCheck::marker_misplaced(Difference* difference) noexcept {
-  if (marker_at_ == 0 || marker_at_ > last_trigger_at_) {
-    return false;
-  }
-  *difference = {Differs::misplaced, false, "table", "fence", "fence", {}};
-  return true;
+bool SchemaCheck::is_taken_name(std::string_view name) const {
+  return is_among(module_names, name) || is_own_table(name);
 }
 
 }  // namespace fence

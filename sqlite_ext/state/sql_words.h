@@ -11,10 +11,10 @@ namespace fence {
 
 class SqlWords {
  public:
-  explicit SqlWords(const char* sql) noexcept : rest_(sql) {}
+  explicit SqlWords(const char* sql) : rest_(sql) {}
 
-  // False at the end.
-  bool next() noexcept {
+  // Advances to the next word. It is false at the end.
+  bool next() {
     const char* end_of_last = rest_;
     skip_blanks();
     const char* begin = rest_;
@@ -37,17 +37,17 @@ class SqlWords {
   }
 
   // A word in quotes is no keyword.
-  bool is(std::string_view keyword) const noexcept { return same_name(word_, keyword); }
-  bool precedes(std::string_view keyword) const noexcept {
+  bool is(std::string_view keyword) const { return same_name(word_, keyword); }
+  bool precedes(std::string_view keyword) const {
     SqlWords ahead = *this;
     return ahead.next() && ahead.is(keyword);
   }
 
   // Advances to the name of the table that follows, past that of its schema.
-  bool next_table() noexcept { return next() && (!precedes(".") || (next() && next())); }
+  bool next_table() { return next() && (!precedes(".") || (next() && next())); }
 
-  // The word without its quotes; empty if memory has run out.
-  std::string_view name(Arena* arena) const noexcept {
+  // Returns the word without its quotes. It is empty if memory has run out.
+  std::string_view name(Arena* arena) const {
     const char quote = word_.empty() ? '\0' : closing_quote(word_[0]);
     const size_t margin = quote == '\0' ? 0 : 1;
     char* name = arena->make<char>(word_.size() + 1);
@@ -60,9 +60,9 @@ class SqlWords {
   }
 
   // Whether two statements differ only in comments and in the kind and amount of white space, as
-  // after a dump was saved with CRLF. Where there is none matters: x'00' is not x '00'. Both texts
-  // must be followed by a NUL.
-  static bool same(std::string_view left, std::string_view right) noexcept {
+  // after a dump was saved with CRLF. It matters whether there is any, because x'00' is not
+  // x '00'. Both texts must be followed by a NUL.
+  static bool same(std::string_view left, std::string_view right) {
     if (left == right || left.empty() || right.empty()) {
       return left == right;
     }
@@ -77,23 +77,23 @@ class SqlWords {
   }
 
  private:
-  static char closing_quote(char c) noexcept {
+  static char closing_quote(char c) {
     if (c == '[') {
       return ']';
     }
     return c == '"' || c == '\'' || c == '`' ? c : '\0';
   }
-  static bool is_letter(char c) noexcept {
+  static bool is_letter(char c) {
     return (c & 0x80) != 0 || (c >= '0' && c <= '9') || (c >= 'A' && c <= 'Z') ||
            (c >= 'a' && c <= 'z') || c == '_' || c == '$';
   }
 
-  const char* behind(const char* found, size_t size) const noexcept {
+  const char* behind(const char* found, size_t size) const {
     return found == nullptr ? rest_ + std::strlen(rest_) : found + size;
   }
 
-  // Its name may be a keyword, and may end in any text in parentheses.
-  void skip_parameter() noexcept {
+  // A parameter's name may be a keyword, and may end in any text in parentheses.
+  void skip_parameter() {
     do {
       ++rest_;
     } while (is_letter(*rest_) || *rest_ == ':');
@@ -102,7 +102,7 @@ class SqlWords {
     }
   }
 
-  void skip_blanks() noexcept {
+  void skip_blanks() {
     constexpr char byte_order_mark[] = "\xef\xbb\xbf";
     for (;;) {
       rest_ += std::strspn(rest_, " \t\n\v\f\r");

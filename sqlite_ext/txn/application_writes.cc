@@ -1,6 +1,6 @@
 #include "sqlite_ext/txn/application_writes.h"
 
-#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/txn/transaction.h"
 
 namespace fence {
 
@@ -13,7 +13,7 @@ uint32_t total_changes(const Connection& connection) noexcept {
 // Does the transaction have the write lock of a database other than temp?
 bool may_have_written(sqlite3* db) noexcept {
   return sqlite3_txn_state(db, nullptr) == SQLITE_TXN_WRITE &&
-         (sqlite3_txn_state(db, "main") == SQLITE_TXN_WRITE || !AttachedCopies::none_attached(db));
+         (sqlite3_txn_state(db, "main") == SQLITE_TXN_WRITE || !none_attached(db));
 }
 
 }  // namespace

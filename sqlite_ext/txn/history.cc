@@ -1,81 +1,81 @@
 #include "sqlite_ext/txn/history.h"
 
-#include "sqlite_ext/engine/connection.h"
 #include "sqlite_ext/state/handover_store.h"
 #include "sqlite_ext/state/history_store.h"
 #include "sqlite_ext/state/lease_store.h"
+#include "sqlite_ext/txn/transaction.h"
 
 namespace fence {
 
 namespace {
 
+struct OwnLease {
+  bool exists = false;
+  KeyLease lease;
+  LeaseClock clock;
+};
+
 // A lease that is damaged, or whose clock is, counts as none: a claim is the way to end it.
-bool read_own_lease(Connection* connection, const LogName& name, const LogState& log,
-                    Maybe<KeyLease>* lease, LeaseClock* clock, Failure* failure) noexcept {
-  Failure unread;
-  lease->known = read_key_lease(connection, name, log, lease, &unread) && lease->known &&
-                 lease->value.owner.epoch == log.record.epoch &&
-                 read_lease_clock(connection, clock, &unread);
-  if (unread.failed() && unread.code() == Code::none) {
-    *failure = unread;  // an error of SQLite
+OwnLease read_own_lease(Call& call, const LogName& name, const LogState& log) {
+  Attempt attempt(call);
+  const Maybe<KeyLease> lease = read_key_lease(attempt, name, log);
+  const bool is_own = lease.known && lease.value.owner.epoch == log.record.epoch;
+  const LeaseClock clock = is_own ? read_lease_clock(attempt) : LeaseClock();
+  if (attempt.failure().code() == Code::none) {
+    call.adopt(attempt);  // An error of SQLite says nothing about the lease.
   }
-  return !failure->failed();
+  return is_own && attempt.ok() ? OwnLease{true, lease.value, clock} : OwnLease();
 }
 
-bool record(Connection* connection, const LogName& name, const LogState& log, Ending ending,
-            const Successor& next, Failure* failure) noexcept {
-  Maybe<KeyLease> lease;
-  LeaseClock clock;
-  if (!read_own_lease(connection, name, log, &lease, &clock, failure) ||
-      (!lease.known && ending != Ending::depose)) {
-    return !failure->failed();
+void record(Call& call, const LogName& name, const LogState& log, Ending ending,
+            const Successor& next) {
+  const OwnLease own = read_own_lease(call, name, log);
+  if (!own.exists && ending != Ending::depose) {
+    return;
   }
-  Maybe<Handover> handover;
-  if (!read_handover(connection, name, &handover, failure)) {
-    return false;
-  }
+  const Maybe<Handover> handover = read_handover(call, name);
   const Maybe<EndedOwnership> ended =
-      end_of(log.ownership(), lease.known ? lease.value : KeyLease(), handover.value, clock,
-             now_ms(), ending);
+      end_of(log.ownership(), own.lease, handover.value, own.clock, now_ms(), ending);
   if (!ended.known) {
-    return true;
+    return;
   }
-  return waits_for_successor(ended.value, ending) && !next.epoch.known
-             ? keep_release(connection, name, ended.value, failure)
-             : add_history(connection, name, ended.value, next, failure);
+  if (waits_for_successor(ended.value, ending) && !next.epoch.known) {
+    keep_release(call, name, ended.value);
+  } else {
+    add_history(call, name, ended.value, next);
+  }
 }
 
 }  // namespace
 
-bool record_end(Connection* connection, const LogName& name, const LogState& log, Ending ending,
-                Failure* failure) noexcept {
-  return record(connection, name, log, ending, {}, failure);
+void record_end(Call& call, const LogName& name, const LogState& log, Ending ending) {
+  record(call, name, log, ending, {});
 }
 
-bool record_takeover(Connection* connection, const OwnerCall& call, std::string_view label,
-                     const LogState& log, Failure* failure) noexcept {
+void record_takeover(Call& call, const OwnerCall& caller, std::string_view label,
+                     const LogState& log) {
   if (!log.stored || !log.may_add_history) {
-    return true;
+    return;
   }
-  const Successor next = {call.claimant.epoch, label};
+  const LogName& name = caller.name;
+  const Successor next = {caller.claimant.epoch, label};
   const Record before = log.ownership();
   if (before.state != RecordState::live) {
-    return add_kept_release(connection, call.name, before, next, failure);
+    return add_kept_release(call, name, before, next);
   }
   // A release in this transaction has left the record as it was.
-  const int64_t* released = connection->transaction.releases.find(call.name.ns, call.name.key);
+  const int64_t* released = call.transaction().releases.find(name.ns, name.key);
   if (released != nullptr && *released == before.epoch) {
-    return record(connection, call.name, log, Ending::release, next, failure);
+    record(call, name, log, Ending::release, next);
+  } else if (before.writer != caller.claimant.writer) {
+    record(call, name, log, Ending::takeover, next);
   }
-  return before.writer == call.claimant.writer ||
-         record(connection, call.name, log, Ending::takeover, next, failure);
 }
 
 // A kept release cannot wait any longer, because its epoch can be claimed again.
-bool record_reset(Connection* connection, const LogName& name, const LogState& log,
-                  Failure* failure) noexcept {
-  return add_kept_release(connection, name, log.ownership(), {}, failure) &&
-         record(connection, name, log, Ending::depose, {}, failure);
+void record_reset(Call& call, const LogName& name, const LogState& log) {
+  add_kept_release(call, name, log.ownership(), {});
+  record(call, name, log, Ending::depose, {});
 }
 
 }  // namespace fence

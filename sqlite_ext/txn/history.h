@@ -9,16 +9,14 @@
 namespace fence {
 
 // For a release or depose of a key that has an owner.
-bool record_end(Connection* connection, const LogName& name, const LogState& log, Ending ending,
-                Failure* failure) noexcept;
+void record_end(Call& call, const LogName& name, const LogState& log, Ending ending);
 
 // For an acquire, campaign or claim.
-bool record_takeover(Connection* connection, const OwnerCall& call, std::string_view label,
-                     const LogState& log, Failure* failure) noexcept;
+void record_takeover(Call& call, const OwnerCall& caller, std::string_view label,
+                     const LogState& log);
 
 // For fence_reset.
-bool record_reset(Connection* connection, const LogName& name, const LogState& log,
-                  Failure* failure) noexcept;
+void record_reset(Call& call, const LogName& name, const LogState& log);
 
 }  // namespace fence
 

@@ -1,7 +1,7 @@
 #include "sqlite_ext/txn/loan.h"
 
 #include "core/base/layer.h"
-#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/txn/transaction.h"
 
 namespace fence {
 
@@ -16,35 +16,31 @@ const Reason ended_while_lent = {
     "this connection refuses every commit, because a transaction ended while it was lent",
     "close the connection; release the savepoint of a loan before COMMIT or ROLLBACK"};
 
-int refuse_commit(void*) noexcept { return 1; }
+int refuse_commit(void*) { return 1; }
 
 }  // namespace
 
-bool Loan::begin(Connection* connection, Failure* failure) noexcept {
-  if (refuses_commits_) {
-    failure->refuse(ended_while_lent);
-    return false;
-  }
+void Loan::begin(Call& call) {
+  call.require(!refuses_commits_, ended_while_lent);
   if (is_open()) {
-    return true;
+    return;
   }
-  if (sqlite3_get_autocommit(connection->db) == 0 && !enlist(connection, failure)) {
-    return false;
+  if (sqlite3_get_autocommit(call.db()) == 0) {
+    enlist(call);
   }
-  level_ = connection->transaction.level;
-  if (!is_open()) {
-    failure->refuse(no_savepoint);
+  if (call.ok()) {
+    level_ = call.transaction().level;
+    call.require(is_open(), no_savepoint);
   }
-  return is_open();
 }
 
-void Loan::lower_to(int level) noexcept {
+void Loan::lower_to(int level) {
   if (level < level_) {
     level_ = 0;
   }
 }
 
-void Loan::end_transaction(sqlite3* db) noexcept {
+void Loan::end_transaction(sqlite3* db) {
   if (is_open() && layer(Layer::loan_hook)) {
     sqlite3_commit_hook(db, refuse_commit, nullptr);
     refuses_commits_ = true;

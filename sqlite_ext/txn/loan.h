@@ -7,27 +7,25 @@
 #ifndef FENCE_SQLITE_EXT_LOAN_H
 #define FENCE_SQLITE_EXT_LOAN_H
 
-#include "sqlite_ext/engine/failure.h"
+#include "sqlite_ext/engine/call.h"
 
 namespace fence {
-
-struct Connection;
 
 class Loan {
  public:
   // Begins a loan that lasts as long as the innermost open savepoint, unless one is open already.
   // Fails with ZF012 if there is no savepoint, or if the connection refuses commits.
-  bool begin(Connection* connection, Failure* failure) noexcept;
+  void begin(Call& call);
   // Ends the loan if its savepoint is not among the `level` that are still open.
-  void lower_to(int level) noexcept;
+  void lower_to(int level);
   // If the loan is open, the connection refuses every later commit.
-  void end_transaction(sqlite3* db) noexcept;
+  void end_transaction(sqlite3* db);
 
-  bool is_open() const noexcept { return level_ > 0; }
-  bool refuses_commits() const noexcept { return refuses_commits_; }
+  bool is_open() const { return level_ > 0; }
+  bool refuses_commits() const { return refuses_commits_; }
 
  private:
-  int level_ = 0;  // the number of savepoints that were open when it began
+  int level_ = 0;  // So many savepoints were open when it began.
   bool refuses_commits_ = false;
 };
 

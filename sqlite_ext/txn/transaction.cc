@@ -1,23 +1,25 @@
 #include "sqlite_ext/txn/transaction.h"
 
+#include <algorithm>
+
 #include "core/base/layer.h"
 #include "core/delegation/delegation.h"
-#include "sqlite_ext/engine/clock.h"
-#include "sqlite_ext/engine/connection.h"
+#include "sqlite_ext/engine/query.h"
 #include "sqlite_ext/engine/virtual_table.h"
 #include "sqlite_ext/state/handover_store.h"
 #include "sqlite_ext/state/lease_store.h"
+#include "sqlite_ext/txn/application_writes.h"
+#include "sqlite_ext/txn/feature_hooks.h"
 #include "sqlite_ext/txn/history.h"
+#include "sqlite_ext/txn/loan.h"
 
 namespace fence {
 
-namespace reasons {
+namespace {
+
 const Reason not_enlisted = {
     Code::guard_broken, "TEMP table fence_transaction or its module was replaced outside Fence",
     "drop the table, load the extension on a new connection, and find out what replaced it"};
-}  // namespace reasons
-
-namespace {
 
 const Reason judges_locks = {
     Code::configuration,
@@ -25,7 +27,7 @@ const Reason judges_locks = {
     "leave the table in place, because Fence creates and manages it"};
 
 template <typename Act>
-void for_each_stack(Transaction* transaction, Act act) noexcept {
+void for_each_stack(Transaction* transaction, Act act) {
   for (AssertedKeys* stack :
        {&transaction->keys, &transaction->claims, &transaction->releases, &transaction->shards,
         &transaction->locks, &transaction->repeated, &transaction->marked,
@@ -36,51 +38,43 @@ void for_each_stack(Transaction* transaction, Act act) noexcept {
 
 // Does each delegation that was asserted still count? A release gives none of them more time. Where
 // nothing is written they may have been renewed since.
-bool check_locks(Connection* connection, Failure* failure) noexcept {
+void check_locks(Call& call) {
   Refusal refusal;
   int64_t first = 0;
-  if (!connection->transaction.locks.find_lowest(&refusal.ns, &refusal.key, &first) ||
-      sqlite3_txn_state(connection->db, "main") != SQLITE_TXN_WRITE ||
-      !layer(Layer::deadline_check)) {
-    return true;
+  if (!call.ok() || !call.transaction().locks.find_lowest(&refusal.ns, &refusal.key, &first) ||
+      sqlite3_txn_state(call.db(), "main") != SQLITE_TXN_WRITE || !layer(Layer::deadline_check)) {
+    return;
   }
   const DelegationEnd end = DelegationEnd::unpack(first);
-  if (boot_ms() < end.ms) {
-    return true;
+  if (boot_ms() >= end.ms) {
+    refusal.reason = end.recalled ? &reasons::delegation_recalled : &reasons::delegation_lapsed;
+    refusal.of_delegation = true;
+    call.refuse(refusal);
+    call.connection()->evidence.keep(refusal);
   }
-  refusal.reason = end.recalled ? &reasons::delegation_recalled : &reasons::delegation_lapsed;
-  refusal.of_delegation = true;
-  failure->refuse(refusal);
-  connection->evidence.keep(refusal);
-  return false;
 }
 
-bool check_repeat(Connection* connection, Failure* failure) noexcept {
-  const Transaction& transaction = connection->transaction;
-  if (transaction.repeated.size() == 0 || !connection->writes.any()) {
-    return true;
+void check_repeat(Call& call) {
+  if (call.transaction().repeated.size() > 0 && call.connection()->writes.any()) {
+    call.refuse(call.transaction().repeat.get());
   }
-  failure->refuse(transaction.repeat.get());
-  return false;
 }
 
 // SQLite calls xSync before it commits any file, and lets it run statements. It calls it again if
 // the COMMIT was busy and is repeated.
-bool prepare_commit(Connection* connection, Failure* failure) noexcept {
-  const Transaction& transaction = connection->transaction;
-  if (!transaction.durable || sqlite3_txn_state(connection->db, "main") != SQLITE_TXN_WRITE) {
-    return true;
+void prepare_commit(Call& call) {
+  const Transaction& transaction = call.transaction();
+  if (!transaction.durable || sqlite3_txn_state(call.db(), "main") != SQLITE_TXN_WRITE) {
+    return;
   }
-  const LimitScope limits(connection->db);
-  for (size_t i = 0; i < transaction.releases.size(); ++i) {
+  const LimitScope limits(call.db());
+  for (size_t i = 0; i < transaction.releases.size() && call.ok(); ++i) {
     LogName name;
     const int64_t epoch = transaction.releases.at(i, &name);
-    if (!release_key(connection, name, epoch, Ending::release, failure)) {
-      failure->name_key(name.ns, name.key);
-      return false;
-    }
+    const About about(call, name);
+    release_key(call, name, epoch, Ending::release);
   }
-  return flush_this_commit(connection, failure);
+  flush_this_commit(call);
 }
 
 struct TransactionTable : VirtualTable {
@@ -88,11 +82,11 @@ struct TransactionTable : VirtualTable {
   // Were it eponymous as well, temp.fence_transaction would resolve to main's.
   static constexpr bool eponymous = false;
 
-  static bool may_create(Connection* connection, int, const char* const*) noexcept {
+  static bool may_create(Connection* connection, int, const char* const*) {
     return connection->armed;
   }
 
-  static bool may_drop(Connection* connection, sqlite3_vtab* table) noexcept {
+  static bool may_drop(Connection* connection, sqlite3_vtab* table) {
     Transaction& transaction = connection->transaction;
     const bool judges = transaction.doomed || transaction.durable || connection->loan.is_open() ||
                         transaction.locks.size() + transaction.repeated.size() > 0;
@@ -100,7 +94,7 @@ struct TransactionTable : VirtualTable {
       // SQLite forgets a dropped table without a word about its transaction.
       if (transaction.carrier == table) {
         transaction.clear();
-        connection->protected_tables.forget();
+        forget_protected_tables(connection);
       }
       return true;
     }
@@ -115,19 +109,17 @@ struct TransactionTable : VirtualTable {
   }
 
   // Without it SQLite renames the table and asks nobody.
-  static int rename(sqlite3_vtab* table, const char*) noexcept {
+  static int rename(sqlite3_vtab* table, const char*) {
     Failure failure;
-    failure.refuse(reasons::not_enlisted);
+    failure.refuse(not_enlisted);
     return failure.raise(table);
   }
 
-  static int update(sqlite3_vtab*, int, sqlite3_value**, sqlite3_int64*) noexcept {
-    return SQLITE_READONLY;
-  }
+  static int update(sqlite3_vtab*, int, sqlite3_value**, sqlite3_int64*) { return SQLITE_READONLY; }
 
   // The application may make more tables of this module, and SQLite may connect
   // this one anew within a transaction: only the first one begins anything.
-  static int begin(sqlite3_vtab* table) noexcept {
+  static int begin(sqlite3_vtab* table) {
     Transaction& transaction = connection_of(table)->transaction;
     if (!transaction.enlisted()) {
       transaction.clear();
@@ -137,39 +129,40 @@ struct TransactionTable : VirtualTable {
   }
 
   // SQLite enlists a virtual table that it creates, without calling xBegin.
-  static void created(sqlite3_vtab* table) noexcept { begin(table); }
+  static void created(sqlite3_vtab* table) { begin(table); }
 
-  static int sync(sqlite3_vtab* table) noexcept {
+  static int sync(sqlite3_vtab* table) {
     Connection* connection = connection_of(table);
     const OwnWrites own_writes(connection);
-    Failure failure;
+    Call call(connection);
     if (connection->transaction.doomed) {
-      failure.refuse_doomed(connection->transaction.first.get());
-    } else if (check_locks(connection, &failure) && check_repeat(connection, &failure) &&
-               prepare_commit(connection, &failure) && check_wal_at_commit(connection, &failure)) {
-      return SQLITE_OK;
+      call.refuse_doomed(connection->transaction.first.get());
     }
-    return failure.raise(table);
+    check_locks(call);
+    check_repeat(call);
+    prepare_commit(call);
+    check_wal_at_commit(call);
+    return result_code_of(call, table);
   }
 
-  static int commit(sqlite3_vtab* table) noexcept {
+  static int commit(sqlite3_vtab* table) {
     return_synchronous(connection_of(table));
     return end(table, false);
   }
-  static int rollback(sqlite3_vtab* table) noexcept { return end(table, true); }
+  static int rollback(sqlite3_vtab* table) { return end(table, true); }
 
-  static int end(sqlite3_vtab* table, bool rolled_back) noexcept {
+  static int end(sqlite3_vtab* table, bool rolled_back) {
     Connection* connection = connection_of(table);
     connection->writes.update(connection);
     connection->writes.end_transaction(rolled_back);
     connection->transaction.clear();
-    connection->protected_tables.end_transaction(rolled_back);
+    end_transaction_of_protected_tables(connection, rolled_back);
     connection->lock_watch.end_transaction();
     connection->loan.end_transaction(connection->db);
     return SQLITE_OK;
   }
 
-  static int savepoint(sqlite3_vtab* table, int number) noexcept {
+  static int savepoint(sqlite3_vtab* table, int number) {
     Connection* connection = connection_of(table);
     Transaction& transaction = connection->transaction;
     connection->writes.update(connection);
@@ -179,13 +172,10 @@ struct TransactionTable : VirtualTable {
     return SQLITE_OK;
   }
 
-  static int release(sqlite3_vtab* table, int number) noexcept {
+  static int release(sqlite3_vtab* table, int number) {
     Connection* connection = connection_of(table);
     Transaction& transaction = connection->transaction;
-    const int level = number < 0 ? 0 : number;
-    if (transaction.level > level) {
-      transaction.level = level;
-    }
+    transaction.level = std::min(transaction.level, std::max(number, 0));
     connection->writes.lower_to(transaction.level);
     connection->loan.lower_to(transaction.level);
     for_each_stack(&transaction, [&](AssertedKeys* stack) { stack->lower_to(transaction.level); });
@@ -195,7 +185,7 @@ struct TransactionTable : VirtualTable {
   // What a transaction was refused for does not go away with a savepoint: the
   // application has believed itself the owner all along. Savepoint -1 began the transaction, so
   // nothing is left to refuse. Drivers that use it as their BEGIN never send ROLLBACK.
-  static int rollback_to(sqlite3_vtab* table, int number) noexcept {
+  static int rollback_to(sqlite3_vtab* table, int number) {
     Connection* connection = connection_of(table);
     Transaction& transaction = connection->transaction;
     connection->writes.update(connection);
@@ -210,14 +200,14 @@ struct TransactionTable : VirtualTable {
     if (number < 0) {
       transaction.lock_secret = {};
     }
-    connection->protected_tables.forget();  // the schema may be an older one again
+    forget_protected_tables(connection);
     if (layer(Layer::logs_undone)) {
       transaction.logs.clear();
     }
     return SQLITE_OK;
   }
 
-  static constexpr void complete(sqlite3_module* module) noexcept {
+  static constexpr void complete(sqlite3_module* module) {
     module->xUpdate = update;
     module->xRename = rename;
     module->xBegin = begin;
@@ -235,31 +225,17 @@ struct MainTransactionTable : TransactionTable {
   static constexpr bool eponymous = true;
 };
 
-bool create_transaction_table(Connection* connection, Failure* failure) noexcept {
-  const bool outer_armed = connection->armed;
-  connection->armed = true;
-  const int rc = sqlite3_exec(connection->db,
-                              "CREATE VIRTUAL TABLE temp.fence_transaction USING fence_transaction",
-                              nullptr, nullptr, nullptr);
-  connection->armed = outer_armed;
-  if (rc != SQLITE_OK) {
+void create_transaction_table(Call& call) {
+  run_script(call, "CREATE VIRTUAL TABLE temp.fence_transaction USING fence_transaction");
+  if (!call.ok()) {
     // Memory can run out between xCreate and the enlisting. No end would then ever be reported.
-    connection->transaction.clear();
-    failure->pass_on(connection->db, rc);
-    return false;
+    call.transaction().clear();
   }
-  return true;
-}
-
-int run_enlist(Connection* connection, Sql sql = Sql::enlist) noexcept {
-  Use use(connection, sql);
-  use.run();
-  return use.rc();
 }
 
 }  // namespace
 
-void Transaction::clear() noexcept {
+void Transaction::clear() {
   carrier = nullptr;
   doomed = false;
   first.clear();
@@ -280,76 +256,66 @@ void Transaction::clear() noexcept {
   }
 }
 
-bool may_have_reader(sqlite3* db) noexcept {
+bool may_have_reader(sqlite3* db) {
   if (sqlite3_txn_state(db, nullptr) == SQLITE_TXN_NONE) {
     return false;
   }
   int running = 0;
-  for (sqlite3_stmt* one = sqlite3_next_stmt(db, nullptr); one != nullptr;
-       one = sqlite3_next_stmt(db, one)) {
-    running += sqlite3_stmt_busy(one) != 0 ? 1 : 0;
-  }
-  return running > 1 || sqlite3_get_autocommit(db) != 0;
+  const auto is_second = [&](sqlite3_stmt*, const char*) { return ++running > 1; };
+  return sqlite3_get_autocommit(db) != 0 || any_running(db, is_second);
 }
 
-bool in_transaction(sqlite3* db) noexcept {
-  return sqlite3_get_autocommit(db) == 0 || sqlite3_txn_state(db, nullptr) == SQLITE_TXN_WRITE;
-}
-
-void prepare_transaction_table(Connection* connection) noexcept {
+void prepare_transaction_table(Connection* connection) {
   sqlite3* db = connection->db;
   if (connection->transaction_table_tried || sqlite3_get_autocommit(db) == 0 ||
       sqlite3_txn_state(db, nullptr) != SQLITE_TXN_NONE) {
     return;
   }
   connection->transaction_table_tried = true;
-  Failure unused;  // enlist tries again and reports it
-  create_transaction_table(connection, &unused);
+  Call unreported(connection);  // enlist tries again, and reports a failure.
+  create_transaction_table(unreported);
 }
 
-bool enlist(Connection* connection, Failure* failure) noexcept {
-  if (connection->transaction.enlisted()) {
-    return true;
+void enlist(Call& call) {
+  const Transaction& transaction = call.transaction();
+  if (!call.ok() || transaction.enlisted()) {
+    return;
   }
-  int rc = run_enlist(connection);
+  int rc = Use(call.connection(), Sql::enlist).run();
   if ((rc & 0xff) == SQLITE_ERROR) {
-    // PRAGMA temp_store drops every TEMP table, and so may the application. A CREATE is the
-    // last resort where it could abort a statement, or where main's lock is held anyway.
-    if (may_have_reader(connection->db) ||
-        sqlite3_txn_state(connection->db, "main") == SQLITE_TXN_WRITE) {
-      run_enlist(connection, Sql::enlist_main);
+    // PRAGMA temp_store drops every TEMP table, and so may the application. A CREATE is the last
+    // resort if it could abort a statement, or if main's lock is held anyway.
+    if (may_have_reader(call.db()) || sqlite3_txn_state(call.db(), "main") == SQLITE_TXN_WRITE) {
+      Use(call.connection(), Sql::enlist_main).run();
     }
-    if (connection->transaction.enlisted()) {
-      return true;
+    if (transaction.enlisted()) {
+      return;
     }
-    if (!create_transaction_table(connection, failure)) {
-      return false;
-    }
-    // Now for what else it does: the table learns how many savepoints are open.
-    rc = run_enlist(connection);
+    create_transaction_table(call);
+    // The table is enlisted by now, but only this tells it how many savepoints are open.
+    rc = call.ok() ? Use(call.connection(), Sql::enlist).run() : rc;
   }
-  if (connection->transaction.enlisted()) {
-    return true;
+  if (transaction.enlisted()) {
+    return;
   }
   if (rc == SQLITE_OK || (rc & 0xff) == SQLITE_ERROR) {
-    failure->refuse(reasons::not_enlisted);
+    call.refuse(not_enlisted);
   } else {
-    failure->pass_on(connection->db, rc);
+    call.pass_on(rc);
   }
-  return false;
 }
 
-void doom(Connection* connection, const Refusal& first) noexcept {
-  if (!layer(Layer::doom) || connection->transaction.doomed || !in_transaction(connection->db)) {
-    return;
-  }
-  Failure failure;
-  if (!enlist(connection, &failure)) {
-    // Nothing would stop the COMMIT: end the transaction here and now.
-    roll_back(connection);
-    return;
-  }
+void doom(Connection* connection, const Refusal& first) {
   Transaction& transaction = connection->transaction;
+  if (!layer(Layer::doom) || transaction.doomed || !in_transaction(connection->db)) {
+    return;
+  }
+  Call call(connection);
+  enlist(call);
+  if (!call.ok()) {
+    // Nothing would stop the COMMIT, so the transaction ends here and now.
+    return roll_back(connection);
+  }
   transaction.first.keep(first);
   transaction.doomed = true;
   const int64_t* claim = transaction.claims.find(first.ns, first.key);
@@ -358,38 +324,33 @@ void doom(Connection* connection, const Refusal& first) noexcept {
   }
 }
 
-bool release_key(Connection* connection, const LogName& name, int64_t epoch, Ending ending,
-                 Failure* failure) noexcept {
-  OwnerCall key;
-  key.name = name;
-  LogState log;
-  if (!read_log(connection, key, nullptr, &log, failure)) {
-    return false;
-  }
+void release_key(Call& call, const LogName& name, int64_t epoch, Ending ending) {
+  LogState log = read_log(call, {name, {}}, nullptr);
   if (log.ownership().state != RecordState::live || log.record.epoch != epoch) {
-    return true;
+    return;
   }
-  if (!record_end(connection, name, log, ending, failure)) {
-    return false;
-  }
-  set_owner({epoch, nobody.writer}, &log);
-  return store_record(connection, name, &log, failure) &&
-         drop_key_lease(connection, name, failure) &&
-         store_handover(connection, name, {epoch, now_ms(), true, {}}, failure);
+  record_end(call, name, log, ending);
+  set_owner({epoch, nobody.writer}, log);
+  store_record(call, name, log);
+  drop_key_lease(call, name);
+  store_handover(call, name, {epoch, now_ms(), true, {}});
 }
 
-bool note_repeat(Connection* connection, const Refusal& refusal, Failure* failure) noexcept {
-  Transaction& transaction = connection->transaction;
-  if (transaction.enlisted() && transaction.repeated.size() == 0) {
+void remember(Call& call, AssertedKeys& stack, const LogName& name, int64_t number) {
+  if (call.ok()) {
+    call.require_memory(stack.push(name.ns, name.key, number, call.transaction().level));
+  }
+}
+
+void note_repeat(Call& call, const Refusal& refusal) {
+  Transaction& transaction = call.transaction();
+  if (call.ok() && transaction.enlisted() && transaction.repeated.size() == 0) {
     transaction.repeat.keep(refusal);
-    if (!transaction.repeated.push(refusal.ns, refusal.key, 0, transaction.level)) {
-      failure->out_of_memory();
-    }
+    remember(call, transaction.repeated, {refusal.ns, refusal.key}, 0);
   }
-  return !failure->failed();
 }
 
-void roll_back(Connection* connection) noexcept {
+void roll_back(Connection* connection) {
   // A connection that was cancelled runs no statement to its end, and ROLLBACK is one.
   // But SQLite rolls back by itself when it stops a statement that would write: BEGIN
   // IMMEDIATE, else an error here; or another where that would have to be prepared
@@ -401,15 +362,13 @@ void roll_back(Connection* connection) noexcept {
   }
 }
 
-bool check_not_doomed(Connection* connection, Failure* failure) noexcept {
-  if (!connection->transaction.doomed || !layer(Layer::doom_early)) {
-    return true;
+void check_not_doomed(Call& call) {
+  if (call.transaction().doomed && layer(Layer::doom_early)) {
+    call.refuse_doomed(call.transaction().first.get());
   }
-  failure->refuse_doomed(connection->transaction.first.get());
-  return false;
 }
 
-int register_transaction_table(Connection* connection) noexcept {
+int register_transaction_table(Connection* connection) {
   const int rc = register_module<TransactionTable>(connection, "fence_transaction");
   return rc != SQLITE_OK
              ? rc

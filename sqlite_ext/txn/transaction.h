@@ -10,12 +10,11 @@
 
 #include "core/base/refusal.h"
 #include "core/lease/lease.h"
-#include "sqlite_ext/engine/failure.h"
-#include "sqlite_ext/state/known_logs.h"
+#include "sqlite_ext/engine/call.h"
+#include "sqlite_ext/txn/known_logs.h"
 
 namespace fence {
 
-struct Connection;
 enum class Ending : unsigned char;
 
 // When an asserted delegation ceases to count, as a number whose order is that of time. A
@@ -23,21 +22,21 @@ enum class Ending : unsigned char;
 // renewed, recalled or taken over the key since. So at its commit only the clock is asked.
 struct DelegationEnd {
   int64_t ms = 0;
-  bool recalled = false;  // it was asked back, and would have lasted longer
+  bool recalled = false;  // It was asked back, and would have lasted longer.
 
-  int64_t packed() const noexcept { return ms * 2 + (recalled ? 1 : 0); }
-  static DelegationEnd unpack(int64_t packed) noexcept { return {packed / 2, packed % 2 != 0}; }
+  int64_t packed() const { return ms * 2 + (recalled ? 1 : 0); }
+  static DelegationEnd unpack(int64_t packed) { return {packed / 2, packed % 2 != 0}; }
 };
 
 struct Transaction {
-  // The table through which SQLite asks at COMMIT; nullptr: none is enlisted.
+  // SQLite asks through this table at COMMIT. It is null while none is enlisted.
   sqlite3_vtab* carrier = nullptr;
   bool doomed = false;
-  KeptRefusal first;  // the refusal that doomed it
+  KeptRefusal first;  // This refusal has doomed it.
   // If the refused key was claimed in this transaction: the size of `claims` with that claim on
   // top. Rolling it back ends the doom. Otherwise 0.
   size_t doomed_claim = 0;
-  int level = 0;  // number of open savepoints
+  int level = 0;  // So many savepoints are open.
   // Something was written to main: from here on its journal mode is settled.
   bool journal_settled = false;
   // The schema was compared with what is remembered of protected tables.
@@ -72,60 +71,46 @@ struct Transaction {
   AssertedKeys reported;  // to sqlite3_log, which no ROLLBACK TO undoes
   KnownLogs logs;
 
-  bool enlisted() const noexcept { return carrier != nullptr; }
-  bool has_asserted() const noexcept { return keys.size() + shards.size() + locks.size() > 0; }
-  void clear() noexcept;
+  bool enlisted() const { return carrier != nullptr; }
+  bool has_asserted() const { return keys.size() + shards.size() + locks.size() > 0; }
+  void clear();
 };
-
-// Is a transaction of the application open? A statement that is writing around the
-// call counts, to whatever schema: the call is then part of its transaction.
-bool in_transaction(sqlite3* db) noexcept;
 
 // Is a statement that reads tables running? After BEGIN, SQLite does not tell that of the one that
 // calls Fence, so only others count.
-bool may_have_reader(sqlite3* db) noexcept;
+bool may_have_reader(sqlite3* db);
 
 // Creates the table ahead of its first use, if no transaction is open. A CREATE aborts the
 // connection's running statements, and so does every later rollback in its transaction.
-void prepare_transaction_table(Connection* connection) noexcept;
+void prepare_transaction_table(Connection* connection);
 
-// Puts the table into the current transaction, and makes it where it is missing.
-bool enlist(Connection* connection, Failure* failure) noexcept;
+// Puts the table into the current transaction, and creates it if it is missing.
+void enlist(Call& call);
 
-// From here on the current transaction cannot commit: COMMIT fails with ZF009
-// and everything is rolled back, whatever savepoints are rolled back before. The exceptions are the
-// savepoint that began it, and a refusal on a key that it has claimed: see doomed_claim.
-void doom(Connection* connection, const Refusal& first) noexcept;
+// From here on the current transaction cannot commit: COMMIT fails with ZF009 and everything is
+// rolled back, whatever savepoints are rolled back before. The exceptions are the savepoint that
+// began it, and a refusal on a key that it has claimed: see doomed_claim.
+void doom(Connection* connection, const Refusal& first);
 
 // Call this if another transaction has stored the call's entry or mark. COMMIT then raises the
 // first such refusal if this transaction has written rows.
-bool note_repeat(Connection* connection, const Refusal& refusal, Failure* failure) noexcept;
+void note_repeat(Call& call, const Refusal& refusal);
 
-// Ends the transaction that is open, if there is one, and keeps nothing of it; works
-// also when the application has cancelled what is running.
-void roll_back(Connection* connection) noexcept;
+// Pushes a key onto one of the transaction's stacks, at the current savepoint. It does nothing
+// after a failure, and fails without memory.
+void remember(Call& call, AssertedKeys& stack, const LogName& name, int64_t number);
+
+// Ends the transaction that is open, if there is one, and keeps nothing of it. It also works after
+// a failure, and when the application has interrupted the connection.
+void roll_back(Connection* connection);
 
 // Leaves the key without an owner, if it still has the one of that epoch.
-bool release_key(Connection* connection, const LogName& name, int64_t epoch, Ending ending,
-                 Failure* failure) noexcept;
+void release_key(Call& call, const LogName& name, int64_t epoch, Ending ending);
 
-// Fails with ZF009 when the current transaction is doomed.
-bool check_not_doomed(Connection* connection, Failure* failure) noexcept;
+// Fails with ZF009 if the current transaction is doomed.
+void check_not_doomed(Call& call);
 
-int register_transaction_table(Connection* connection) noexcept;
-
-namespace reasons {
-extern const Reason not_enlisted;
-}  // namespace reasons
-
-// What all calls have in common that say under which ownership a transaction writes.
-
-// ZF012 where no transaction is open. Fence has a say in it from here on.
-bool enter_block(Connection* connection, Failure* failure) noexcept;
-
-// Ends a call that has failed: what says that somebody else is the owner dooms the transaction.
-void fail_assertion(sqlite3_context* context, Connection* connection,
-                    const Failure& failure) noexcept;
+int register_transaction_table(Connection* connection);
 
 }  // namespace fence
 

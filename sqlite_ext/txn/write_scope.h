@@ -1,243 +1,97 @@
-// The transaction of one fenced write: which lock is taken when, and what
-// becomes of it when the write is refused.
+// The transaction of one fenced write: which lock is taken when, and what becomes of the
+// transaction if the write is refused.
 //
-// SQLite has one writer, so what is decided under its write lock holds until the
-// commit. The order in which the lock is taken matters:
-//   autocommit           BEGIN IMMEDIATE inside the call. If somebody else is
-//                        writing, one read still tells a stale caller so: epochs
-//                        only rise, so "stale" is final in any snapshot.
-//   BEGIN, nothing read  the lock first: once a read is open SQLite never calls
-//                        the busy handler, and an old snapshot never heals.
-//   BEGIN, and read      judge what the snapshot shows, then the lock; SQLite
-//                        answers SQLITE_BUSY_SNAPSHOT if the snapshot is old.
-//   writing already      nothing to take.
+// SQLite has one writer, so what is decided under its write lock holds until the commit. The order
+// in which the lock is taken matters:
+//   autocommit           BEGIN IMMEDIATE runs inside the call. If somebody else is writing, one
+//                        read still tells a stale caller so. Epochs only rise, so "stale" is final
+//                        in any snapshot.
+//   BEGIN, nothing read  The lock comes first. Once a read is open, SQLite never calls the busy
+//                        handler, and an old snapshot never heals.
+//   BEGIN, and read      The snapshot is judged, and then the lock is taken. SQLite answers
+//                        SQLITE_BUSY_SNAPSHOT if the snapshot is old.
+//   writing already      There is nothing to take.
+//
+// None of the functions here does anything, or calls a lambda, in a call that has failed.
 #ifndef FENCE_SQLITE_EXT_WRITE_SCOPE_H
 #define FENCE_SQLITE_EXT_WRITE_SCOPE_H
 
-#include "core/base/layer.h"
-#include "sqlite_ext/engine/arguments.h"
-#include "sqlite_ext/engine/connection.h"
-#include "sqlite_ext/engine/durability.h"
-#include "sqlite_ext/engine/journal.h"
-#include "sqlite_ext/state/log_store.h"
+#include "core/state/ownership.h"
+#include "sqlite_ext/base/function_ref.h"
+#include "sqlite_ext/engine/call.h"
+#include "sqlite_ext/txn/transaction.h"
 
 namespace fence {
 
-// What a write reports besides its failure.
-struct WriteProgress {
-  // Something was written: after a failure the transaction must not keep it.
-  bool partial = false;
-};
+// A write that finds under the lock that it must be flushed, and cannot be, returns needs_flush.
+// Its transaction is then rolled back. Any other write returns nothing, which counts as `done`.
+enum class WriteOutcome : unsigned char { done, needs_flush };
 
-namespace reasons {
-extern const Reason partial_write;
-}  // namespace reasons
+// Reads and refuses, without writing. It is asked before the lock is taken, where the order above
+// says so. It must use the call that it is given, which may be an Attempt.
+using Judge = FunctionRef<void(Call&)>;
+// Judges again under the lock, and then writes.
+using Write = FunctionRef<WriteOutcome()>;
 
-// BEGIN with main's write lock; false: failed. COMMIT if done, else ROLLBACK.
-bool begin_own(Connection* connection, Failure* failure) noexcept;
-bool end_own(Connection* connection, bool done, Failure* failure) noexcept;
-
-// Takes main's write lock in the transaction of the application.
-bool lock_main(Connection* connection, Failure* failure) noexcept;
-
-// What a refusal of ownership does to the application's transaction. One that a claim gets says
-// nothing about the transaction's writes.
+// Says what a refusal of ownership does to the application's transaction. One that a claim gets
+// says nothing about the transaction's writes.
 enum class OnRefusal : unsigned char { doom, go_on };
 
-// Dooms the application's transaction if the failure of a write demands it.
-void settle_joined(Connection* connection, const WriteProgress& progress, const Failure& failure,
-                   OnRefusal on_refusal = OnRefusal::doom) noexcept;
+// Runs a write under main's write lock, in the application's transaction or in one of its own.
+WriteOutcome run_write(Call& call, Judge judge, Write write,
+                       OnRefusal on_refusal = OnRefusal::doom);
+// The same for what is decided under the lock alone.
+WriteOutcome run_write(Call& call, Write write, OnRefusal on_refusal = OnRefusal::doom);
 
-// Fails (ZF012) where the application has a transaction open: for calls that are
-// a transaction of their own.
-bool check_alone(Connection* connection, Failure* failure,
-                 const Reason& reason = reasons::claim_in_transaction) noexcept;
+// As run_write, but in a transaction of its own, which is on the disk when it returns. It fails
+// with ZF012 while a transaction is open.
+void run_alone(Call& call, Judge judge, Write write);
+void run_alone(Call& call, Write write);
 
-// Runs a write. judge(Failure*) reads and decides without writing; it is asked
-// before the lock is taken where the order above says so, and must answer false
-// when it refuses. write(WriteProgress*, Failure*) judges again under the lock,
-// then writes.
-template <typename Judge, typename Write>
-bool run_write(Connection* connection, Judge judge, Write write, Failure* failure,
-               OnRefusal on_refusal = OnRefusal::doom) noexcept {
-  Transaction& transaction = connection->transaction;
-  if (!transaction.journal_settled && !check_storage(connection, failure)) {
-    return false;
-  }
-  WriteProgress progress;
-  const auto refuse_stale = [&] {
-    Failure stale;
-    if (layer(Layer::fallback_read) && !judge(&stale) && stale.dooms()) {
-      *failure = stale;
-    }
-    return false;
-  };
-  if (!in_transaction(connection->db)) {
-    if (begin_own(connection, failure)) {
-      connection->storage.opened(connection->db);
-      return end_own(connection, write(&progress, failure), failure);
-    }
-    return failure->is_busy() && refuse_stale();
-  }
-  const bool done = [&] {
-    if (!enlist(connection, failure)) {
-      return refuse_stale();
-    }
-    if (sqlite3_txn_state(connection->db, "main") == SQLITE_TXN_READ && !judge(failure)) {
-      return false;
-    }
-    return lock_main(connection, failure) && write(&progress, failure);
-  }();
-  if (done) {
-    connection->storage.opened(connection->db);
-    transaction.journal_settled |= transaction.enlisted() && progress.partial;
-  } else {
-    settle_joined(connection, progress, *failure, on_refusal);
-  }
-  return done;
-}
+// For a change of ownership. It is run_alone, or a part of the application's transaction, whose
+// COMMIT is then flushed.
+void run_durably(Call& call, Judge judge, Write write, OnRefusal on_refusal);
 
-// A way out that needs no memory. After a change of the schema ROLLBACK has to be prepared anew,
-// which fails once memory has run out, until the outermost statement ends: the transaction
-// would stay open. But SQLite rolls back by itself where a statement that reads ends then.
+// For calls about record locks, whose effect may end with the machine. In WAL mode, its own commit
+// waits for no flush.
+WriteOutcome run_quickly(Call& call, Write write);
+
+// For a write that finds out under the lock whether it must be flushed. If run(false) returns
+// needs_flush, run(true) repeats it in a transaction that is flushed.
+void flush_if_needed(Call& call, FunctionRef<WriteOutcome(bool can_flush)> run);
+
+// Fails with ZF012 if the application has a transaction open.
+void check_alone(Call& call, const Reason& reason = reasons::claim_in_transaction);
+
+// Dooms the application's transaction if the call's failure demands it. run_write ends with this.
+void settle_joined(Call& call, OnRefusal on_refusal = OnRefusal::doom);
+
+// A way out that needs no memory. After a change of the schema, ROLLBACK has to be prepared again.
+// Once memory has run out, that fails until the outermost statement ends, and the transaction would
+// stay open. But SQLite rolls back by itself if a statement that reads ends then.
 class OpenReader {
  public:
-  explicit OpenReader(sqlite3* db) noexcept;
+  explicit OpenReader(Call& call);
   ~OpenReader() { sqlite3_finalize(statement_); }
   OpenReader(const OpenReader&) = delete;
   OpenReader& operator=(const OpenReader&) = delete;
 
-  bool is_open() const noexcept { return sqlite3_stmt_busy(statement_) != 0; }
+  bool is_open() const { return sqlite3_stmt_busy(statement_) != 0; }
 
  private:
   sqlite3_stmt* statement_ = nullptr;
 };
 
-// Prepares anew what the end of the transaction needs, as long as that way is open.
-bool prepare_end(Connection* connection, Failure* failure) noexcept;
+// Prepares again what the end of the transaction needs, while that way out is open.
+void prepare_end(Call& call);
 
-// Calls that are a transaction of their own, flushed to disk when they return: what
-// they change must not come back after a power cut.
+// For a call that says under which ownership the transaction writes. It fails with ZF012 if no
+// transaction is open. From here on, Fence has a say in it.
+void enter_block(Call& call);
 
-// As run_write, but refused (ZF012) while a transaction is open.
-template <typename Judge, typename Write>
-bool run_alone(Connection* connection, Judge judge, Write write, Failure* failure) noexcept {
-  if (!check_alone(connection, failure)) {
-    return false;
-  }
-  const DurableCommit durable(connection, failure);
-  const auto write_and_flush = [&](WriteProgress* progress, Failure* refused) {
-    const int before = sqlite3_total_changes(connection->db);
-    return write(progress, refused) &&
-           (sqlite3_total_changes(connection->db) != before || force_flush(connection, refused));
-  };
-  return durable.ready() && run_write(connection, judge, write_and_flush, failure);
-}
-
-// For what is decided under the lock alone.
-template <typename Write>
-bool run_alone(Connection* connection, Write write, Failure* failure) noexcept {
-  return run_alone(
-      connection, [](Failure*) { return true; }, write, failure);
-}
-
-// A change of ownership: as run_alone, or as part of the application's transaction, whose COMMIT
-// is then flushed.
-template <typename Judge, typename Write>
-bool run_durably(Connection* connection, Judge judge, Write write, Failure* failure,
-                 OnRefusal on_refusal) noexcept {
-  if (!in_transaction(connection->db)) {
-    return run_alone(connection, judge, write, failure);
-  }
-  const bool done = run_write(connection, judge, write, failure, on_refusal);
-  connection->transaction.durable |= done;
-  return done;
-}
-
-// The same for calls about record locks whose effect may end with the machine: in WAL mode no flush
-// is waited for.
-template <typename Write>
-bool run_quickly(Connection* connection, Write write, Failure* failure) noexcept {
-  const QuickCommit quick(connection);
-  return run_write(
-      connection, [](Failure*) { return true; }, write, failure);
-}
-
-// For a write that finds out under the lock whether it must be flushed. run(can_flush) returns
-// false without a failure if it must and cannot, and is then repeated in a transaction that can.
-template <typename Run>
-bool flush_if_needed(Connection* connection, Run run, Failure* failure) noexcept {
-  if (in_transaction(connection->db)) {
-    return run(true);
-  }
-  if (const QuickCommit quick(connection); run(false) || failure->failed()) {
-    return !failure->failed();
-  }
-  const DurableCommit durable(connection, failure);
-  return durable.ready() && run(true);
-}
-
-// A write to one key by its owner, or without an epoch where the mode allows it:
-// appends, trims, values. The one path that all of them take.
-
-// Reads the log and decides whether the caller may write to it. rule: what the namespace's mode
-// is asked.
-bool judge_writer(Connection* connection, const OwnerCall& call, LogState* log, Failure* failure,
-                  ModeRule rule = judge_mode) noexcept;
-
-// One epoch of a key in a transaction of the application: is it the one that the
-// transaction has used before? The calls that follow are told it by remember_epoch.
-bool check_epoch_used(Connection* connection, const OwnerCall& call, Failure* failure) noexcept;
-bool remember_epoch(Connection* connection, const OwnerCall& call, Failure* failure) noexcept;
-
-// The call has taken the key over or deleted it. That asserts the key, in place of any earlier
-// assertion, until it is rolled back. The earlier one need not be checked again: SQLite gives no
-// write lock to a transaction whose snapshot another commit has outdated.
-bool remember_claim(Connection* connection, const OwnerCall& call, Failure* failure) noexcept;
-
-// Before the content of an unfenced call: a key that does not live begins to, and
-// nobody owns it.
-bool bring_to_life(Connection* connection, const OwnerCall& call, LogState* log,
-                   WriteProgress* progress, Failure* failure) noexcept;
-
-// Returns `done`. A refusal is named before the transaction is doomed by it.
-inline bool name_refusal(const OwnerCall& call, bool done, Failure* failure) noexcept {
-  if (!done) {
-    failure->name_key(call.name.ns, call.name.key);
-  }
-  return done;
-}
-
-// judge(LogState*, Failure*) is judge_writer, or more than that; write(LogState*,
-// WriteProgress*, Failure*) goes on from there under main's write lock.
-template <typename Judge, typename Write>
-bool run_owner_write(Connection* connection, const OwnerCall& call, Judge judge, Write write,
-                     Failure* failure) noexcept {
-  const auto decide = [&](LogState* log, Failure* refused) {
-    return check_epoch_used(connection, call, refused) && judge(log, refused);
-  };
-  const auto ask = [&](Failure* stale) {
-    LogState log;
-    return name_refusal(call, decide(&log, stale), stale);
-  };
-  const auto act = [&](WriteProgress* progress, Failure* refused) {
-    LogState log;
-    return name_refusal(call,
-                        decide(&log, refused) && remember_epoch(connection, call, refused) &&
-                            write(&log, progress, refused),
-                        refused);
-  };
-  return name_refusal(call, run_write(connection, ask, act, failure), failure);
-}
-
-template <typename Write>
-bool run_owner_write(Connection* connection, const OwnerCall& call, Write write,
-                     Failure* failure) noexcept {
-  const auto judge = [&](LogState* log, Failure* refused) {
-    return judge_writer(connection, call, log, refused);
-  };
-  return run_owner_write(connection, call, judge, write, failure);
-}
+// Call this at the end of such a call. A refusal which says that somebody else is the owner dooms
+// the transaction.
+void doom_if_refused(Call& call);
 
 }  // namespace fence
 

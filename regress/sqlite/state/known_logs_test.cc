@@ -52,6 +52,31 @@ TEST_F(Remembered, a_record_is_read_once_for_many_appends) {
   expect_log("1,2,3,4,5,6,100,101");
 }
 
+std::string set(const std::string& value, int64_t epoch = 1) {
+  return "SELECT fenced_put('n', " + owner("k", epoch) + ", 'v', " + quoted(value) + ");";
+}
+
+TEST_F(Remembered, values_use_and_keep_the_record_too) {
+  records_read();
+  const std::string remove = "SELECT fenced_remove('n', " + owner("k", 1) + ", 'v');";
+  ASSERT_OK(db, add(1) + set("a") + add(2) + remove + set("b") + add(3));
+  EXPECT_EQ(records_read(), 1);
+  ASSERT_OK(db, "BEGIN IMMEDIATE;" + set("c") + add(4) + set("c") + remove + add(5) + "COMMIT");
+  EXPECT_EQ(records_read(), 1);
+  expect_log("1,2,3,4,5");
+}
+
+TEST_F(Remembered, a_put_notices_a_claim_its_rollback_and_a_delete) {
+  ASSERT_OK(db, set("a"));
+  ASSERT_OK(other, claim("k", 2, w1));
+  EXPECT_REFUSED(db, set("b"), "ZF001", auth);
+  ASSERT_OK(db, "BEGIN; SAVEPOINT s;" + claim("k", 3, w1) + ";" + set("c", 3) + "ROLLBACK TO s");
+  EXPECT_REFUSED(db, set("d", 3), "ZF004", auth);
+  ASSERT_OK(db, "ROLLBACK;" + set("e", 2) + "SELECT fenced_delete('n', " + owner("k", 2) + ")");
+  EXPECT_REFUSED(db, set("f", 2), "ZF003", auth);
+  EXPECT_EQ(other.value("SELECT count(*) FROM fenced_values"), "0");
+}
+
 // SQLite asks the authorizer about whatever it prepares, the first time or again.
 TEST_F(Remembered, nothing_is_prepared_after_the_first_calls) {
   ASSERT_OK(db, protect_by("t", R"(["id"])"));

@@ -11,7 +11,7 @@
 #include "core/base/number.h"
 #include "core/base/writer.h"
 #include "core/json/json_reader.h"
-#include "core/oplog/append.h"
+#include "sqlite_ext/oplog/batch_parsers.h"
 
 namespace {
 

@@ -262,6 +262,7 @@ void Worker::run() {
     // Often: SQLite's own mutexes put most of what threads do one after the other.
     for (int i = 0; process_->options.race && i < 100000; ++i) {
       ++process_->raced;
+      std::atomic_signal_fence(std::memory_order_seq_cst);  // or the loop becomes one addition
     }
   }
   end_own_log(*this);

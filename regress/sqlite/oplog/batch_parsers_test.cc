@@ -1,10 +1,9 @@
-// marks: quick
+#include "sqlite_ext/oplog/batch_parsers.h"
+
 #include <gtest/gtest.h>
 
 #include <string>
 #include <vector>
-
-#include "core/oplog/append.h"
 
 namespace fence::test {
 namespace {
