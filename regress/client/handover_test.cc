@@ -1,4 +1,8 @@
 // How soon shards move, and what an executor does about work that hangs.
+#include <spawn.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
 #include "regress/client/scene.h"
 
 namespace fence::test {
@@ -90,8 +94,12 @@ TEST_P(Handover, CommandMovesTheShardOfAnAgentThatHangs) {
   options.rebalance = false;
   Executor successor(admin, options);
   successor.start();
-  const std::string command = "\"$FENCE_COMMAND\" depose n j-2 --url '" + url + "' >/dev/null";
-  ASSERT_EQ(std::system(command.c_str()), 0);
+  const char* command[] = {
+      std::getenv("FENCE_COMMAND"), "depose", "n", "j-2", "--url", url.c_str(), nullptr};
+  pid_t process = 0;
+  ASSERT_EQ(
+      posix_spawn(&process, command[0], nullptr, nullptr, const_cast<char**>(command), environ), 0);
+  ASSERT_EQ(waitpid(process, nullptr, 0), process);
   AWAIT(successor.shards().size() == 1);
   successor.admit("j-2").open("n").append("successor's");
   EXPECT_THROW(stale.append("late"), Refused);

@@ -10,7 +10,7 @@ namespace {
 // A grant deletes more receipts than it adds, so that a backlog shrinks.
 constexpr int deletes_per_store = 2;
 
-enum Column : int {
+enum ReceiptColumn : int {
   col_counter,
   col_mark,
   col_epoch,

@@ -43,7 +43,7 @@ void verify_shard(const Row& row, const Maybe<SealKey>& seal_key, VerifyReport& 
              number.value >= 0 ? number : Maybe<int64_t>());
 }
 
-constexpr TableCheck tables[] = {
+constexpr TableCheck checks_of_shards[] = {
     {"SELECT space, shards, lease_ms, revoke_ms, incarnation, revision, due_ms, boot, seal, space,"
      " (SELECT count(*) FROM main.fence_shard_v1 d WHERE d.space = s.space"
      " AND d.shard BETWEEN 0 AND s.shards - 1) <> s.shards"
@@ -67,6 +67,6 @@ constexpr TableCheck tables[] = {
 
 }  // namespace
 
-std::span<const TableCheck> shard_tables() { return tables; }
+std::span<const TableCheck> shard_tables() { return checks_of_shards; }
 
 }  // namespace fence

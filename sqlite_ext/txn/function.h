@@ -45,19 +45,19 @@ void run_pure_function(SqlCall&& call, FunctionBody* body);
 // and the call's failure is raised behind it. Members of CallRules may follow the name:
 //   FENCE_FUNCTION(fence_check, .only_asks = true) { … }
 #define FENCE_FUNCTION(name, ...)                                          \
-  static FunctionBody name##_body;                                         \
+  FunctionBody name##_body;                                                \
   void name(sqlite3_context* context, int count, sqlite3_value** values) { \
     run_function({context, count, values}, name##_body, {__VA_ARGS__});    \
   }                                                                        \
-  static void name##_body(SqlCall& call)
+  void name##_body(SqlCall& call)
 
 // The same without a CallScope, for a function that may run anywhere, even inside another call.
 #define FENCE_PURE_FUNCTION(name)                                          \
-  static FunctionBody name##_body;                                         \
+  FunctionBody name##_body;                                                \
   void name(sqlite3_context* context, int count, sqlite3_value** values) { \
     run_pure_function({context, count, values}, name##_body);              \
   }                                                                        \
-  static void name##_body(SqlCall& call)
+  void name##_body(SqlCall& call)
 
 }  // namespace fence
 
