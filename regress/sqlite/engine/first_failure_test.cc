@@ -54,9 +54,12 @@ const Case cases[] = {
     {"deregister", "executor_deregister('@', $)", registered},
     {"namespace_set", "fence_namespace_set('@', 'optional')"},
     {"reset", "fence_reset('n', '@', 0)"},
-    {"purge", "fence_purge('n', 0)", "SELECT fence_purge('n', 0); SELECT fenced_delete(#)"},
+    {"purge", "fence_purge('@', 0)",
+     "SELECT oplog_metadata_upsert('@', 'k', 1, $); SELECT fenced_delete('@', 'k', 1, $)"},
     {"anchor", "fence_anchor()"},
-    {"protect", R"(fence_protect('@', 'n', '["id"]'))", "CREATE TABLE @(id TEXT)"},
+    {"protect", R"(fence_protect('u', 'n', '["id"]'))",
+     R"(CREATE TABLE IF NOT EXISTS u(id TEXT); SELECT fence_protect('u', 'n', '["id"]');
+        SELECT fence_unprotect('u'))"},
 };
 
 // Fails the statement with that number among those that a call runs, and notes the later ones.
